@@ -2,8 +2,8 @@
 //! Figure 3).
 //!
 //! Reports can be late or lost. Nodes are therefore compared only on facts that stay true forever,
-//! such as the leader of a term or the entry committed at an index. Values that change are compared
-//! within one report, or with the previous report from the same incarnation of the same node.
+//! such as the leader of a term or the entry committed at an index. Values that change are only
+//! compared between reports from one node, and never across a restart.
 //!
 //! A correct cluster never fails these checks, however many reports are late or missing. A rule
 //! that lacks data is `unknown` until reports arrive. Memory use is bounded. For simulations,
@@ -14,15 +14,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::agreement::Agreement;
-use super::election_safety::Elections;
 use super::history::{EncodedCall, HistoryEvent};
-use super::leader_completeness::CommitTerms;
-use super::monotonic::LastStatus;
-use super::window::{ClientWindow, OpenOperation};
-use super::{
-    CheckResult, Property, Violation, broken, leader_append_only, linearizable, order, promises, state_machine_safety,
-};
+use super::linearizability::window::{ClientWindow, OpenOperation};
+use super::rules::{self, Agreement, CommitTerms, Elections, LastStatus};
+use super::{CheckResult, Property, Violation, broken};
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 use crate::util::queue_map::QueueMap;
 
@@ -36,8 +31,8 @@ const TERMS_MAX: usize = 1_000;
 /// Each report is checked against this many recent acknowledged writes and committed entries.
 const COMPARED_MAX: usize = 64;
 
-/// If a node's clock goes back by more than this many microseconds within one epoch, the node is
-/// assumed to have a new store.
+/// If a node's clock goes back by more than this many microseconds without a reported restart, the
+/// checker assumes that the cluster was wiped and recreated.
 const CLOCK_RESET_US: u64 = 2_000_000;
 
 /// How long the safety verdict keeps reporting that events were missed, in microseconds of cluster
@@ -185,7 +180,7 @@ impl SafetyView {
     /// linearizability before the first write, are ignored.
     #[must_use]
     pub fn verdict(&self) -> SafetyVerdict {
-        let violated = self.violations().next().map(|line| line.verdict.clone());
+        let violated = self.violations().next().map(|rule| rule.verdict.clone());
         let unknown = || {
             let reason = self
                 .missing
@@ -198,13 +193,13 @@ impl SafetyView {
 
     /// Returns the rules that were violated.
     pub fn violations(&self) -> impl Iterator<Item = &RuleView> {
-        self.rules.iter().filter(|line| matches!(line.verdict, SafetyVerdict::Violated { .. }))
+        self.rules.iter().filter(|rule| matches!(rule.verdict, SafetyVerdict::Violated { .. }))
     }
 
     /// Returns the total number of checks across all rules.
     #[must_use]
     pub fn checks(&self) -> u64 {
-        self.rules.iter().map(|line| line.checks).fold(0, u64::saturating_add)
+        self.rules.iter().map(|rule| rule.checks).fold(0, u64::saturating_add)
     }
 }
 
@@ -225,7 +220,8 @@ pub struct SafetyReport<'a> {
 pub struct PolledPosition {
     /// Identifies the Raft group. Only positions in the same group are compared.
     pub group: u64,
-    /// Identifies the address that was polled. Epochs are only comparable for the same address.
+    /// Identifies the address that was polled. Restarts are counted per address, so `epoch` can
+    /// only be compared between polls of the same address.
     pub route: u64,
     pub epoch: Epoch,
     pub role: Option<Role>,
@@ -240,7 +236,7 @@ struct LastReport {
     at_us: u64,
     last_status: LastStatus,
     /// The node's term and last log entry, if it was the leader.
-    led: Option<(Term, LogPosition)>,
+    leader_log_end: Option<(Term, LogPosition)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -285,10 +281,10 @@ pub struct LiveChecker {
     /// The log's hash chain up to each entry, keyed by the entry's index and term.
     chains: Agreement<(Index, Term), Digest, NodeId>,
     committed: Agreement<Index, (Term, Digest), NodeId>,
-    committed_in: CommitTerms,
+    commit_terms: CommitTerms,
     digests: Agreement<Index, Digest, NodeId>,
     /// The log positions of the writes acknowledged to clients.
-    promised: QueueMap<Index, Term>,
+    acknowledged_writes: QueueMap<Index, Term>,
     /// The highest index returned to any client.
     highest_returned: Index,
     missed: u64,
@@ -311,9 +307,9 @@ impl Default for LiveChecker {
             elections: Elections::default(),
             chains: Agreement::bounded(FACTS_MAX),
             committed: Agreement::bounded(FACTS_MAX),
-            committed_in: CommitTerms::default(),
+            commit_terms: CommitTerms::default(),
             digests: Agreement::bounded(FACTS_MAX),
-            promised: QueueMap::default(),
+            acknowledged_writes: QueueMap::default(),
             highest_returned: Index::ZERO,
             missed: 0,
             missed_at_us: None,
@@ -343,11 +339,11 @@ impl LiveChecker {
     }
 
     fn record_check(&mut self, rule: SafetyRule, node: impl Into<Option<NodeId>>, result: CheckResult) {
-        let line = self.rule_states.entry(rule).or_default();
-        line.checks = line.checks.saturating_add(1);
-        if let (Err(violation), None) = (result, &line.violated) {
+        let state = self.rule_states.entry(rule).or_default();
+        state.checks = state.checks.saturating_add(1);
+        if let (Err(violation), None) = (result, &state.violated) {
             let Violation { evidence, .. } = *violation;
-            line.violated = Some(SafetyVerdict::Violated { evidence, node: node.into(), at_us: self.now_us });
+            state.violated = Some(SafetyVerdict::Violated { evidence, node: node.into(), at_us: self.now_us });
         }
     }
 
@@ -381,7 +377,7 @@ impl LiveChecker {
         // A halted node may have stopped partway through updating its state, so only its log is
         // checked.
         if status.halted.is_none() {
-            let result = last.last_status.check(id, status).and_then(|()| order::indexes(id, status));
+            let result = last.last_status.check(id, status).and_then(|()| rules::check_index_order(id, status));
             self.record_check(SafetyRule::Monotonic, id, result);
             self.check_acknowledgment(report);
             self.check_leader(&mut last, status);
@@ -389,8 +385,8 @@ impl LiveChecker {
         // A quarantined node has lost data, so its log doesn't reliably show what was written.
         if !status.quarantined {
             self.check_log(report);
-            self.committed_in.record(status.commit, status.hard_state.current_term);
-            self.committed_in.keep_newest(TERMS_MAX);
+            self.commit_terms.record(status.commit, status.hard_state.current_term);
+            self.commit_terms.keep_newest(TERMS_MAX);
         }
         self.nodes.insert(id, last);
     }
@@ -416,17 +412,17 @@ impl LiveChecker {
             });
             self.record_check(SafetyRule::ElectionSafety, node, result);
         }
-        let fall = before.and_then(|before| match before.commit.zip(now.commit) {
+        let decrease = before.and_then(|before| match before.commit.zip(now.commit) {
             _ if now.term < before.term => {
                 Some(format!("the term of {node} fell from {} to {}", before.term, now.term))
             }
-            Some((was, is)) if is < was => Some(format!("the commit index of {node} fell from {was} to {is}")),
+            Some((old, new)) if new < old => Some(format!("the commit index of {node} fell from {old} to {new}")),
             Some(_) | None => None,
         });
         self.record_check(
             SafetyRule::Monotonic,
             node,
-            fall.map_or(Ok(()), |fall| broken(Property::Monotonic, || fall)),
+            decrease.map_or(Ok(()), |decrease| broken(Property::Monotonic, || decrease)),
         );
     }
 
@@ -463,7 +459,7 @@ impl LiveChecker {
             self.record_check(
                 SafetyRule::Promise,
                 status.id,
-                promises::acknowledged(status.id, last.index.0, durable.0),
+                rules::check_acknowledgment(status.id, last.index.0, durable.0),
             );
         }
     }
@@ -472,34 +468,38 @@ impl LiveChecker {
         let id = status.id;
         let term = status.hard_state.current_term;
         if status.role != Role::Leader {
-            last.led = None;
+            last.leader_log_end = None;
             return;
         }
-        let led = self.elections.leads(&id, term);
-        self.record_check(SafetyRule::ElectionSafety, id, led);
+        let result = self.elections.record_leader(&id, term);
+        self.record_check(SafetyRule::ElectionSafety, id, result);
         self.elections.keep_newest(TERMS_MAX);
-        if let Some((_, before)) = last.led.filter(|(led, _)| *led == term) {
-            let here = term_at(status, before.index);
+        if let Some((_, before)) = last.leader_log_end.filter(|(leader_term, _)| *leader_term == term) {
+            let term_in_log = term_at(status, before.index);
             self.record_check(
                 SafetyRule::LeaderAppendOnly,
                 id,
-                leader_append_only::check_reports(id, before, status.last, here),
+                rules::check_append_only(id, before, status.last, term_in_log),
             );
         }
-        last.led = Some((term, status.last));
+        last.leader_log_end = Some((term, status.last));
         self.check_completeness(status);
     }
 
     /// Checks that a leader has every entry that was committed before its term.
     fn check_completeness(&mut self, status: &Status) {
         let term = status.hard_state.current_term;
-        let Some(index) = self.committed_in.before(term) else { return };
+        let Some(index) = self.commit_terms.before(term) else { return };
         let entries = self.committed.range(..=index).rev().take(COMPARED_MAX);
-        let lacks = |(at, ((term, _), _)): &(&Index, &((Term, Digest), NodeId))| {
-            **at > status.last.index || term_at(status, **at).is_some_and(|here| here != *term)
+        let lacks = |(entry_index, ((term, _), _)): &(&Index, &((Term, Digest), NodeId))| {
+            **entry_index > status.last.index
+                || term_at(status, **entry_index).is_some_and(|term_in_log| term_in_log != *term)
         };
-        let lost =
-            entries.filter(lacks).map(|(at, _)| *at).last().or_else(|| (index > status.last.index).then_some(index));
+        let lost = entries
+            .filter(lacks)
+            .map(|(entry_index, _)| *entry_index)
+            .last()
+            .or_else(|| (index > status.last.index).then_some(index));
         let result = lost.map_or(Ok(()), |lost| {
             broken(Property::LeaderCompleteness, || {
                 format!("{} leads term {term} without entry {lost}, which was committed before (§5.4)", status.id)
@@ -521,15 +521,16 @@ impl LiveChecker {
             self.record_check(SafetyRule::LogMatching, id, result);
         }
         for (entry, chain) in report.marks.iter().filter(|(entry, _)| entry.index <= status.commit) {
-            let this = (entry.term, *chain);
-            let known = self.committed.record(entry.index, this, id, PartialEq::eq).map(|(known, _)| *known);
-            let result = state_machine_safety::committed(id, entry.index, this, known.unwrap_or(this));
+            let reported = (entry.term, *chain);
+            let known = self.committed.record(entry.index, reported, id, PartialEq::eq).map(|(known, _)| *known);
+            let result = rules::check_same_commit(id, entry.index, reported, known.unwrap_or(reported));
             self.record_check(SafetyRule::StateMachineSafety, id, result);
         }
         let earlier = self.committed.range(status.first_index..=status.commit.max(status.first_index)).rev();
         let differing = earlier.take(COMPARED_MAX).find_map(|(index, ((term, chain), _))| {
-            let here = term_at(status, *index).filter(|here| here != term && *index <= status.commit)?;
-            state_machine_safety::committed(id, *index, (here, *chain), (*term, *chain)).err()
+            let term_in_log =
+                term_at(status, *index).filter(|term_in_log| term_in_log != term && *index <= status.commit)?;
+            rules::check_same_commit(id, *index, (term_in_log, *chain), (*term, *chain)).err()
         });
         if let Some(violation) = differing {
             self.record_check(SafetyRule::StateMachineSafety, id, Err(violation));
@@ -549,25 +550,25 @@ impl LiveChecker {
         if until < status.first_index {
             return;
         }
-        let acknowledged = self.promised.up_to(until).rev().take(COMPARED_MAX);
-        let here = acknowledged.filter_map(|(index, term)| Some((index, term, term_at(status, index)?)));
-        let mut any = false;
+        let acknowledged = self.acknowledged_writes.up_to(until).rev().take(COMPARED_MAX);
+        let in_log = acknowledged.filter_map(|(index, term)| Some((index, term, term_at(status, index)?)));
+        let mut has_compared = false;
         let mut lost = None;
-        for (index, term, here) in here {
-            any = true;
-            if here != *term {
-                lost = Some((index, *term, here));
+        for (index, term, term_in_log) in in_log {
+            has_compared = true;
+            if term_in_log != *term {
+                lost = Some((index, *term, term_in_log));
             }
         }
-        let result = lost.map_or(Ok(()), |(index, term, here)| {
+        let result = lost.map_or(Ok(()), |(index, term, term_in_log)| {
             broken(Property::Durability, || {
                 let id = status.id;
                 format!(
-                    "entry {index} of term {term} was acknowledged to a client, but {id} has term {here} at that index"
+                    "entry {index} of term {term} was acknowledged to a client, but {id} has term {term_in_log} at that index"
                 )
             })
         });
-        if any {
+        if has_compared {
             self.record_check(SafetyRule::Durability, status.id, result);
         }
     }
@@ -576,13 +577,13 @@ impl LiveChecker {
     pub fn event(&mut self, node: NodeId, event: &Event) {
         match &event.kind {
             EventKind::BecameLeader => {
-                let led = self.elections.leads(&node, event.term);
-                self.record_check(SafetyRule::ElectionSafety, node, led);
+                let result = self.elections.record_leader(&node, event.term);
+                self.record_check(SafetyRule::ElectionSafety, node, result);
             }
             EventKind::VoteCounted { from, granted: true, pre: false, .. } => {
-                let voted = self.elections.voted(from, event.term, &node);
+                let result = self.elections.record_vote(from, event.term, &node);
                 self.elections.keep_newest(TERMS_MAX);
-                self.record_check(SafetyRule::ElectionSafety, node, voted);
+                self.record_check(SafetyRule::ElectionSafety, node, result);
             }
             EventKind::StateDisputed { index } => {
                 let differs = broken(Property::StateMachineSafety, || {
@@ -608,8 +609,8 @@ impl LiveChecker {
         }
     }
 
-    /// Returns the highest index returned to any client so far. Callers save this when they invoke
-    /// an operation, and later pass it as `floor`.
+    /// Returns the highest log index returned to any client so far. An operation that is invoked
+    /// now must not observe an earlier index.
     #[must_use]
     pub const fn highest_returned(&self) -> Index {
         self.highest_returned
@@ -655,10 +656,10 @@ impl LiveChecker {
     /// been returned to any client when the write was invoked.
     pub fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
         self.highest_returned = self.highest_returned.max(entry.index);
-        self.promised.insert(entry.index, entry.term);
-        let mark_window_full = self.promised.len() > FACTS_MAX;
-        self.promised.pop_first_if(|_, _| mark_window_full);
-        self.record_check(SafetyRule::Linearizability, node, linearizable::writes_after("a write", floor, entry.index));
+        self.acknowledged_writes.insert(entry.index, entry.term);
+        let is_full = self.acknowledged_writes.len() > FACTS_MAX;
+        self.acknowledged_writes.pop_first_if(|_, _| is_full);
+        self.record_check(SafetyRule::Linearizability, node, rules::check_write_index("a write", floor, entry.index));
     }
 
     /// Checks a read that `node` answered from the state after `index`.
@@ -668,7 +669,7 @@ impl LiveChecker {
             Some(node) => write!(f, "a read through {node}"),
             None => f.write_str("a read"),
         });
-        self.record_check(SafetyRule::Linearizability, node, linearizable::reads_after(label, floor, index));
+        self.record_check(SafetyRule::Linearizability, node, rules::check_read_index(label, floor, index));
     }
 
     /// Returns the results of all safety checks. `coverage` describes which members are reporting.
@@ -682,7 +683,7 @@ impl LiveChecker {
             let RuleState { checks, violated } = self.rule_states.get(&rule).cloned().unwrap_or_default();
             let verdict = match (violated, &missing) {
                 (Some(violated), _) => violated,
-                (None, Some(why)) if rule.needs_reports() => SafetyVerdict::Unknown { reason: why.clone() },
+                (None, Some(reason)) if rule.needs_reports() => SafetyVerdict::Unknown { reason: reason.clone() },
                 (None, None) if rule == SafetyRule::ElectionSafety && missed_notice.is_some() => {
                     SafetyVerdict::Unknown { reason: missed_notice.clone().unwrap_or_default() }
                 }

@@ -1,9 +1,9 @@
 //! Compares the data of members that report a revision, which is a counter that each applied entry
 //! increases by zero or one.
 //!
-//! The revision is the same function of the log index on every correct member. However, a member
-//! does not read its revision and its index atomically, so each sample has a range of possible
-//! indexes. On an idle member, that range is a single index.
+//! All correct members have the same revision at the same log index. However, a member does not
+//! read its revision and its index atomically, so each sample has a range of possible indexes. On
+//! an idle member, that range is a single index.
 
 use std::collections::BTreeSet;
 
@@ -56,8 +56,8 @@ impl std::fmt::Display for RevisionSample {
 /// Given the pairs of members whose data differs, returns the members that differ from a majority
 /// of the voters.
 ///
-/// Returns `None` if those members do not account for every difference, in which case the correct
-/// data cannot be identified.
+/// Returns `None` if the remaining members also differ among themselves, or are too few to form
+/// that majority. The correct data cannot be identified in that case.
 pub fn outliers<Id: Copy + Ord>(differences: &BTreeSet<(Id, Id)>, voters: &[Id]) -> Option<BTreeSet<Id>> {
     let is_outvoted = |member: Id, ignored: &BTreeSet<Id>| {
         let differs =

@@ -4,18 +4,16 @@
 //! different nodes have no reliable order, so cross-node facts are compared in whatever order they
 //! arrive, and Leader Completeness is checked at the end.
 //!
-//! The checks rely on the trace lines alone. After a gap, a node's lines are not checked against
-//! its earlier state.
+//! The checks rely on the trace lines alone. If a node has dropped trace lines (a `gap`), its later
+//! lines are not checked against its earlier state.
 
 use std::collections::BTreeMap;
 
 use imbl::OrdMap;
 
-use super::agreement::Agreement;
-use super::election_safety::Elections;
-use super::leader_completeness::CommitTerms;
+use super::rules::{self, Agreement, CommitTerms, Elections};
 use super::trace::line::ReadLine;
-use super::{CheckResult, Property, broken, promises};
+use super::{CheckResult, Property, broken};
 use crate::raft::{Index, Term};
 use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
@@ -41,12 +39,12 @@ fn entry(line: &ReadLine) -> Entry {
 
 /// The state of a node, reconstructed from the trace lines read so far.
 #[derive(Debug, Default)]
-struct Node {
+struct NodeState {
     seq: u64,
     epoch: u64,
     /// Whether the node's log and indexes are known. They are known from a `boot` line until the
     /// next gap in the trace.
-    known: bool,
+    is_log_known: bool,
     term: u64,
     vote: Option<String>,
     /// The highest term in any of the node's lines, whether or not it was durable.
@@ -58,7 +56,7 @@ struct Node {
     applied: u64,
 }
 
-impl Node {
+impl NodeState {
     fn last(&self) -> u64 {
         self.log.get_max().map_or_else(|| self.first.saturating_sub(1), |(index, _)| *index)
     }
@@ -66,7 +64,7 @@ impl Node {
 
 /// The winner of an election, and its log at that time.
 #[derive(Debug)]
-struct Elected {
+struct ElectedLeader {
     node: String,
     term: u64,
     first: u64,
@@ -79,7 +77,7 @@ pub enum UnreadableLine {
     /// The line is not in the trace format.
     #[error("it is not a valid trace line: {0}; pass only files that were written with --trace")]
     Format(String),
-    /// An earlier line is missing, although the node did not record a gap.
+    /// A sequence number was skipped, so an earlier line is missing from the file.
     #[error("it is event number {found} of {node}, but number {wanted} is missing")]
     Missing {
         node: String,
@@ -88,7 +86,7 @@ pub enum UnreadableLine {
         /// The actual sequence number.
         found: u64,
     },
-    /// The line starts a run of the node whose epoch is not higher than that of a run already read.
+    /// The line is a `boot` line, but the same or a later start of this node has already been read.
     #[error(
         "this run of {0} is older than one that was already read: pass the files of one cluster, each \
      only once"
@@ -112,9 +110,9 @@ pub struct TraceCounts {
 /// Checks the traces of one cluster, line by line.
 #[derive(Debug, Default)]
 pub struct TraceChecker {
-    nodes: BTreeMap<String, Node>,
+    nodes: BTreeMap<String, NodeState>,
     elections: Elections<String>,
-    elected: Vec<Elected>,
+    elected: Vec<ElectedLeader>,
     /// The hash of each entry's command, keyed by index and term.
     hashes: Agreement<(u64, u64), String, ()>,
     applied: Agreement<u64, Entry, String>,
@@ -166,12 +164,12 @@ impl TraceChecker {
             "leader" => self.check_leader(name, line)?,
             "gap" => {
                 self.counts.gaps += 1;
-                node.known = false;
+                node.is_log_known = false;
             }
             "apply" => self.check_apply(name, line)?,
             "send" => node.check_send(name, line)?,
             "append" | "truncate" | "durable" | "commit" | "snapshot" | "compact" => {
-                if node.known {
+                if node.is_log_known {
                     node.check_log_change(name, line)?;
                 }
                 self.check_agreement(name, line)?;
@@ -185,22 +183,22 @@ impl TraceChecker {
 
     fn check_vote(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let Some(candidate) = &line.r#for else { return Ok(()) };
-        self.elections.voted(&name.to_owned(), Term(line.term), &sanitize_str(candidate))
+        self.elections.record_vote(&name.to_owned(), Term(line.term), &sanitize_str(candidate))
     }
 
     fn check_leader(&mut self, name: &str, line: &ReadLine) -> CheckResult {
-        self.elections.elected(&name.to_owned(), Term(line.term))?;
-        if let Some(node) = self.nodes.get(name).filter(|node| node.known) {
+        self.elections.record_election(&name.to_owned(), Term(line.term))?;
+        if let Some(node) = self.nodes.get(name).filter(|node| node.is_log_known) {
             let first = node.first;
             let log = node.log.clone();
-            self.elected.push(Elected { node: name.to_owned(), term: line.term, first, log });
+            self.elected.push(ElectedLeader { node: name.to_owned(), term: line.term, first, log });
         }
         Ok(())
     }
 
     fn check_apply(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let entry = entry(line);
-        if let Some(node) = self.nodes.get_mut(name).filter(|node| node.known) {
+        if let Some(node) = self.nodes.get_mut(name).filter(|node| node.is_log_known) {
             node.check_apply(name, line.i, &entry)?;
         }
         let term = entry.term;
@@ -261,7 +259,7 @@ impl TraceChecker {
     }
 }
 
-impl Node {
+impl NodeState {
     fn check_boot(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let lost_vote = line.term == self.term && self.vote.is_some() && line.vote != self.vote;
         if line.term < self.term || lost_vote {
@@ -285,7 +283,7 @@ impl Node {
         *self = Self {
             seq: self.seq,
             epoch: line.epoch,
-            known: true,
+            is_log_known: true,
             term: line.term,
             vote: line.vote.clone(),
             newest_term: line.term,
@@ -300,7 +298,7 @@ impl Node {
 
     fn check_term(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let is_new = line.term > self.term || (line.term == self.term && self.vote.is_none() && line.r#for.is_some());
-        if self.known && !is_new {
+        if self.is_log_known && !is_new {
             return broken(Property::Monotonic, || {
                 format!("{name} was in term {} and goes to {} (§5.1)", self.term, line.term)
             });
@@ -313,10 +311,11 @@ impl Node {
     /// Checks that a node only acknowledges durable entries. Replies to the leader of an earlier
     /// term are skipped, because the acknowledged entries may have been replaced since.
     fn check_send(&self, name: &str, line: &ReadLine) -> CheckResult {
-        let Some(message) = line.m.as_ref().filter(|message| self.known && message.term >= self.newest_term) else {
+        let Some(message) = line.m.as_ref().filter(|message| self.is_log_known && message.term >= self.newest_term)
+        else {
             return Ok(());
         };
-        message.r#match.map_or(Ok(()), |index| promises::acknowledged(name, index, self.durable))
+        message.r#match.map_or(Ok(()), |index| rules::check_acknowledgment(name, index, self.durable))
     }
 
     fn check_apply(&mut self, name: &str, index: u64, entry: &Entry) -> CheckResult {

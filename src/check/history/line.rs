@@ -137,22 +137,22 @@ pub fn line(record: &HistoryRecord) -> String {
             let i = index.map(|index| number(index.0));
             Fields { e: "ok", r, term, i, ..base }
         }
-        HistoryEvent::Fail { reason: why } => Fields { e: "fail", why: Some(why), ..base },
-        HistoryEvent::Info { reason: why } => Fields { why: Some(why), ..base },
+        HistoryEvent::Fail { reason } => Fields { e: "fail", why: Some(reason), ..base },
+        HistoryEvent::Info { reason } => Fields { why: Some(reason), ..base },
     };
     // Serializing strings and numbers under string keys cannot fail.
     serde_json::to_string(&fields).unwrap_or_default()
 }
 
-fn unsigned_of(value: &Value) -> Option<u64> {
+fn parse_unsigned(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
-fn signed_of(value: &Value) -> Option<i64> {
+fn parse_signed(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }
 
-fn bytes_of(value: &Value) -> Option<Bytes> {
+fn parse_bytes(value: &Value) -> Option<Bytes> {
     match value {
         Value::String(text) => Some(Bytes::copy_from_slice(text.as_bytes())),
         Value::Object(fields) => from_base64(fields.get("b64")?.as_str()?).map(Bytes::from),
@@ -160,29 +160,29 @@ fn bytes_of(value: &Value) -> Option<Bytes> {
     }
 }
 
-fn call_of(fields: &Value) -> Option<Call> {
+fn parse_call(fields: &Value) -> Option<Call> {
     let argument = &fields["a"];
     match fields["f"].as_str()? {
         "get" => Some(Call::Get),
-        "set" => bytes_of(argument).map(Call::Set),
+        "set" => parse_bytes(argument).map(Call::Set),
         "del" => Some(Call::Del),
         "cas" => match argument.as_array()?.as_slice() {
-            [Value::Null, new] => Some(Call::Cas { expected: None, new: bytes_of(new)? }),
-            [expected, new] => Some(Call::Cas { expected: Some(bytes_of(expected)?), new: bytes_of(new)? }),
+            [Value::Null, new] => Some(Call::Cas { expected: None, new: parse_bytes(new)? }),
+            [expected, new] => Some(Call::Cas { expected: Some(parse_bytes(expected)?), new: parse_bytes(new)? }),
             _ => None,
         },
-        "incr" => signed_of(argument).map(Call::Incr),
+        "incr" => parse_signed(argument).map(Call::Incr),
         _ => None,
     }
 }
 
-fn result_of(fields: &Value) -> Option<CallResult> {
+fn parse_result(fields: &Value) -> Option<CallResult> {
     match fields.get("r") {
         None => Some(CallResult::Done),
         Some(Value::Bool(flag)) => Some(CallResult::Bool(*flag)),
         Some(Value::Number(number)) => number.as_i64().map(CallResult::Number),
         Some(Value::Null) => Some(CallResult::Value(None)),
-        Some(value) => bytes_of(value).map(|value| CallResult::Value(Some(value))),
+        Some(value) => parse_bytes(value).map(|value| CallResult::Value(Some(value))),
     }
 }
 
@@ -196,14 +196,14 @@ pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
         |name: &'static str| fields[name].as_str().map(str::to_owned).ok_or_else(|| invalid_field(name, "text"));
     let optional_number = |name: &'static str| match fields.get(name) {
         None | Some(Value::Null) => Ok(None),
-        Some(value) => unsigned_of(value).map(Some).ok_or_else(|| invalid_field(name, "a number")),
+        Some(value) => parse_unsigned(value).map(Some).ok_or_else(|| invalid_field(name, "a number")),
     };
     let kind = string_field("e")?;
     let event = match kind.as_str() {
         "invoke" => HistoryEvent::Invoke {
             client: string_field("c")?,
-            key: bytes_of(&fields["k"]).ok_or_else(|| invalid_field("k", "text"))?,
-            call: call_of(&fields)
+            key: parse_bytes(&fields["k"]).ok_or_else(|| invalid_field("k", "text"))?,
+            call: parse_call(&fields)
                 .ok_or_else(|| invalid_field("a", "an argument of its `f` (get, set, del, cas, incr)"))?,
             node: match fields.get("n") {
                 None | Some(Value::Null) => None,
@@ -215,7 +215,7 @@ pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
             },
         },
         "ok" => HistoryEvent::Ok {
-            result: result_of(&fields).ok_or_else(|| invalid_field("r", "a result"))?,
+            result: parse_result(&fields).ok_or_else(|| invalid_field("r", "a result"))?,
             term: optional_number("term")?.map(Term),
             index: optional_number("i")?.map(Index),
         },
@@ -223,8 +223,8 @@ pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
         "info" => HistoryEvent::Info { reason: string_field("why")? },
         other => return Err(InvalidRecord::Kind(excerpt(other))),
     };
-    let op = unsigned_of(&fields["op"]).ok_or_else(|| invalid_field("op", "a number"))?;
-    let t_ns = unsigned_of(&fields["t"]).ok_or_else(|| invalid_field("t", "a number"))?;
+    let op = parse_unsigned(&fields["op"]).ok_or_else(|| invalid_field("op", "a number"))?;
+    let t_ns = parse_unsigned(&fields["t"]).ok_or_else(|| invalid_field("t", "a number"))?;
     Ok(HistoryRecord { op, t_ns, event })
 }
 

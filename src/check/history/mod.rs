@@ -32,7 +32,6 @@ pub struct HistoryRecord {
     pub op: u64,
     /// The time in nanoseconds, on a monotonic clock.
     pub t_ns: u64,
-    /// The operation's invocation or completion.
     pub event: HistoryEvent,
 }
 
@@ -44,9 +43,7 @@ pub enum HistoryEvent {
         /// The name of the client. After an operation with an unknown outcome (`info`), the client
         /// continues under a new name.
         client: String,
-        /// The key that the operation accesses.
         key: Bytes,
-        /// The operation on the key.
         call: Call,
         /// The node that the request was sent to, if known.
         node: Option<NodeId>,
@@ -178,7 +175,7 @@ impl HistoryEvent {
             KvReply::Number(number) => CallResult::Number(*number),
             KvReply::Value(value) => CallResult::Value(value.clone()),
             KvReply::Entries(..) => return Self::Fail { reason: "this format does not support LIST".to_owned() },
-            KvReply::Error(why) => return Self::Fail { reason: why.clone() },
+            KvReply::Error(reason) => return Self::Fail { reason: reason.clone() },
         };
         Self::Ok { result, term, index }
     }

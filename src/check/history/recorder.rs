@@ -21,14 +21,13 @@ struct Client {
 pub struct Recorder {
     last_op: u64,
     last_t_ns: u64,
-    names: u64,
+    last_name: u64,
     clients: Vec<Client>,
     /// The client of each open operation.
     open: BTreeMap<u64, usize>,
 }
 
 impl Recorder {
-    /// Creates a recorder for a new history.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -36,17 +35,17 @@ impl Recorder {
 
     /// Adds a client and returns its number, counting from 0.
     pub fn client(&mut self) -> usize {
-        let name = self.name();
+        let name = self.next_name();
         self.clients.push(Client { name, open: None });
         self.clients.len() - 1
     }
 
-    fn name(&mut self) -> u64 {
-        self.names += 1;
-        self.names
+    fn next_name(&mut self) -> u64 {
+        self.last_name += 1;
+        self.last_name
     }
 
-    fn now(&mut self, t_ns: u64) -> u64 {
+    fn advance_time(&mut self, t_ns: u64) -> u64 {
         self.last_t_ns = self.last_t_ns.max(t_ns);
         self.last_t_ns
     }
@@ -71,7 +70,7 @@ impl Recorder {
         if self.clients.get(client)?.open.is_some() {
             self.rename(client);
         }
-        let t_ns = self.now(t_ns);
+        let t_ns = self.advance_time(t_ns);
         self.last_op += 1;
         let op = self.last_op;
         self.open.insert(op, client);
@@ -88,7 +87,7 @@ impl Recorder {
     /// completed.
     pub fn end(&mut self, t_ns: u64, op: u64, event: HistoryEvent) -> Option<HistoryRecord> {
         let client_index = self.open.remove(&op)?;
-        let t_ns = self.now(t_ns);
+        let t_ns = self.advance_time(t_ns);
         let client = self.clients.get_mut(client_index)?;
         if client.open == Some(op) {
             client.open = None;
@@ -100,13 +99,13 @@ impl Recorder {
     }
 
     /// Ends the history by completing every open operation with an unknown outcome.
-    pub fn close(&mut self, t_ns: u64, why: &str) -> Vec<HistoryRecord> {
+    pub fn close(&mut self, t_ns: u64, reason: &str) -> Vec<HistoryRecord> {
         let open: Vec<u64> = self.open.keys().copied().collect();
-        open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { reason: why.to_owned() })).collect()
+        open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { reason: reason.to_owned() })).collect()
     }
 
     fn rename(&mut self, client: usize) {
-        let name = self.name();
+        let name = self.next_name();
         if let Some(client) = self.clients.get_mut(client) {
             client.name = name;
         }

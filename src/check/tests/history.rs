@@ -1,11 +1,161 @@
 //! Tests of the linearizability checker for recorded client histories.
 
-use crate::check::clients::{Summary, check_history, check_history_with_limit};
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
-use crate::check::{Property, Violation};
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
-use crate::check::tests::histories::{History, bytes, cas, random_history, set, value};
+use crate::check::clients::{Summary, check_history, check_history_with_limit};
+use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
+use crate::check::{Property, Violation};
+use crate::raft::rng::Rng;
+
+/// A builder for a client history.
+#[derive(Default)]
+struct History {
+    recorder: Recorder,
+    clients: usize,
+    t_ns: u64,
+    records: Vec<HistoryRecord>,
+}
+
+fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}
+
+fn set(value: &str) -> Call {
+    Call::Set(bytes(value))
+}
+
+fn cas(expected: Option<&str>, new: &str) -> Call {
+    Call::Cas { expected: expected.map(bytes), new: bytes(new) }
+}
+
+fn value(text: &str) -> CallResult {
+    CallResult::Value(Some(bytes(text)))
+}
+
+impl History {
+    /// Records an invocation by the given client, and returns the operation's number.
+    fn invoke(&mut self, client: usize, key: &str, call: Call) -> u64 {
+        while self.clients <= client {
+            self.recorder.client();
+            self.clients += 1;
+        }
+        self.t_ns += 1;
+        let record = self.recorder.invoke(self.t_ns, client, bytes(key), call, None).unwrap();
+        let op = record.op;
+        self.records.push(record);
+        op
+    }
+
+    fn end(&mut self, op: u64, event: HistoryEvent) {
+        self.t_ns += 1;
+        self.records.push(self.recorder.end(self.t_ns, op, event).unwrap());
+    }
+
+    fn ok(&mut self, op: u64, result: CallResult) {
+        self.end(op, HistoryEvent::Ok { result, term: None, index: None });
+    }
+
+    fn fail(&mut self, op: u64) {
+        self.end(op, HistoryEvent::Fail { reason: "not the leader".into() });
+    }
+
+    fn info(&mut self, op: u64) {
+        self.end(op, HistoryEvent::Info { reason: "timeout".into() });
+    }
+
+    /// Records an operation that completes before any other starts.
+    fn complete(&mut self, key: &str, call: Call, result: CallResult) {
+        let op = self.invoke(0, key, call);
+        self.ok(op, result);
+    }
+}
+
+fn apply(store: &mut BTreeMap<Bytes, Bytes>, key: &Bytes, call: &Call) -> CallResult {
+    match call {
+        Call::Get => CallResult::Value(store.get(key).cloned()),
+        Call::Set(value) => {
+            store.insert(key.clone(), value.clone());
+            CallResult::Done
+        }
+        Call::Del => CallResult::Bool(store.remove(key).is_some()),
+        Call::Cas { expected, new } => {
+            let swaps = store.get(key) == expected.as_ref();
+            if swaps {
+                store.insert(key.clone(), new.clone());
+            }
+            CallResult::Bool(swaps)
+        }
+        Call::Incr(delta) => {
+            let old = store.get(key).map_or(0, |value| str::from_utf8(value).unwrap().parse().unwrap());
+            store.insert(key.clone(), bytes(&i64::to_string(&(old + delta))));
+            CallResult::Number(old + delta)
+        }
+    }
+}
+
+struct OpenOperation {
+    op: u64,
+    key: Bytes,
+    call: Call,
+    applied: Option<CallResult>,
+}
+
+/// Generates a random linearizable history, switching to a new key every `ops_per_key` operations.
+/// About `unknown` in 1,000 operations have an unknown outcome. Some of those take effect later,
+/// and some never do.
+fn random_history(seed: u64, operations: u64, clients: usize, ops_per_key: u64, unknown: u64) -> Vec<HistoryRecord> {
+    let mut rng = Rng::new(seed);
+    let mut history = History::default();
+    let mut store = BTreeMap::new();
+    let mut open: Vec<Option<OpenOperation>> = (0..clients).map(|_| None).collect();
+    let mut late: Vec<(Bytes, Call)> = Vec::new();
+    let mut invoked = 0;
+    while invoked < operations || open.iter().any(Option::is_some) {
+        if !late.is_empty() && rng.chance(1, 40) {
+            let (key, call) = late.swap_remove(rng.below(late.len() as u64) as usize);
+            if rng.chance(1, 2) {
+                apply(&mut store, &key, &call);
+            }
+        }
+        let client = rng.below(clients as u64) as usize;
+        match &mut open[client] {
+            None if invoked < operations => {
+                invoked += 1;
+                let generation = invoked / ops_per_key;
+                let is_counter = generation.is_multiple_of(4);
+                let key = bytes(&format!("k{generation}"));
+                let current = store.get(&key).cloned();
+                let call = match rng.below(10) {
+                    0..=2 if is_counter => Call::Incr(invoked.cast_signed()),
+                    0..=2 => set(&format!("v{invoked}")),
+                    3..=4 if !is_counter => Call::Cas { expected: current, new: bytes(&format!("v{invoked}")) },
+                    5 => Call::Del,
+                    _ => Call::Get,
+                };
+                let op = history.invoke(client, &format!("k{generation}"), call.clone());
+                open[client] = Some(OpenOperation { op, key, call, applied: None });
+            }
+            None => {}
+            Some(OpenOperation { op, .. }) if rng.chance(unknown, 2_000) => {
+                history.info(*op);
+                let OpenOperation { key, call, applied, .. } = open[client].take().unwrap();
+                if applied.is_none() {
+                    late.push((key, call));
+                }
+            }
+            Some(OpenOperation { key, call, applied: applied @ None, .. }) => {
+                *applied = Some(apply(&mut store, key, call))
+            }
+            Some(_) => {
+                let OpenOperation { op, applied, .. } = open[client].take().unwrap();
+                history.ok(op, applied.unwrap());
+            }
+        }
+    }
+    history.records
+}
 
 /// Asserts that the history is not linearizable, and returns the evidence.
 fn assert_violation(history: &History) -> String {
@@ -203,7 +353,9 @@ fn detects_one_stale_read_in_long_history() {
         };
         let key = bytes("k5");
         let first = records.iter().find_map(|record| match &record.event {
-            HistoryEvent::Invoke { key: of, call: Call::Set(value), .. } if *of == key => Some(value.clone()),
+            HistoryEvent::Invoke { key: written_key, call: Call::Set(value), .. } if *written_key == key => {
+                Some(value.clone())
+            }
             _ => None,
         });
         let is_read = |record: &&HistoryRecord| {

@@ -34,12 +34,12 @@ fn other_log(number: u64) -> OwnReport {
     report
 }
 
-struct Board {
+struct Fixture {
     checker: LiveChecker,
     at_us: u64,
 }
 
-impl Board {
+impl Fixture {
     fn new() -> Self {
         Self { checker: LiveChecker::default(), at_us: 0 }
     }
@@ -51,12 +51,12 @@ impl Board {
         self.checker.report(&SafetyReport { status: &report.status, marks, acknowledged, at_us: self.at_us });
     }
 
-    fn all(reports: &[OwnReport]) -> Self {
-        let mut board = Self::new();
+    fn with_reports(reports: &[OwnReport]) -> Self {
+        let mut fixture = Self::new();
         for report in reports {
-            board.receive(report);
+            fixture.receive(report);
         }
-        board
+        fixture
     }
 
     fn view(&self) -> SafetyView {
@@ -77,7 +77,9 @@ fn live_checker_detects_violation_of_each_safety_rule() {
     let short = |report: OwnReport| {
         changed(report, |report| {
             report.status.last = LogPosition::new(130, 7);
-            (report.status.durable, report.status.commit, report.status.applied) = (Index(130), Index(130), Index(130));
+            report.status.durable = Index(130);
+            report.status.commit = Index(130);
+            report.status.applied = Index(130);
             report.facts.marks.clear();
         })
     };
@@ -99,7 +101,8 @@ fn live_checker_detects_violation_of_each_safety_rule() {
                 node(1),
                 changed(node(2), |report| {
                     report.facts.marks[0].1 = Digest(0);
-                    (report.status.commit, report.status.applied) = (Index(120), Index(120));
+                    report.status.commit = Index(120);
+                    report.status.applied = Index(120);
                 }),
             ],
         ),
@@ -111,7 +114,8 @@ fn live_checker_detects_violation_of_each_safety_rule() {
             vec![
                 node(1),
                 changed(node(1), |report| {
-                    (report.status.commit, report.status.applied) = (Index(130), Index(130));
+                    report.status.commit = Index(130);
+                    report.status.applied = Index(130);
                 }),
             ],
         ),
@@ -119,123 +123,128 @@ fn live_checker_detects_violation_of_each_safety_rule() {
             SafetyRule::Promise,
             vec![changed(node(1), |report| {
                 report.facts.acknowledged = Some(LogPosition::new(131, 7));
-                (report.status.durable, report.status.applied) = (Index(128), Index(128));
+                report.status.durable = Index(128);
+                report.status.applied = Index(128);
             })],
         ),
         (SafetyRule::OwnChecks, vec![changed(node(1), |report| report.status.halted = Some("two leaders".into()))]),
     ];
     for (rule, reports) in cases {
-        let board = Board::all(&reports);
-        let violated = board.violated();
+        let fixture = Fixture::with_reports(&reports);
+        let violated = fixture.violated();
         assert!(violated.contains(&rule), "{rule:?} is not among {violated:?}");
         // If a case has two reports, the first one alone must not be a violation.
         if let [first, _] = reports.as_slice() {
-            assert_eq!(Board::all(std::slice::from_ref(first)).violated(), [], "{rule:?}");
+            assert_eq!(Fixture::with_reports(std::slice::from_ref(first)).violated(), [], "{rule:?}");
         }
-        assert!(matches!(board.view().verdict(), SafetyVerdict::Violated { .. }));
+        assert!(matches!(fixture.view().verdict(), SafetyVerdict::Violated { .. }));
     }
 }
 
 #[test]
 fn live_checker_detects_two_votes_in_one_term() {
-    let mut board = Board::all(&[node(1), node(2), node(3)]);
+    let mut fixture = Fixture::with_reports(&[node(1), node(2), node(3)]);
     let kind = EventKind::VoteCounted { from: NodeId(3), granted: true, pre: false, have: 2, need: 2 };
     let vote = Event { term: Term(8), cause: Cause::Tick, kind };
-    board.checker.event(NodeId(1), &vote);
-    board.checker.event(NodeId(1), &vote);
-    assert_eq!(board.violated(), []);
-    board.checker.event(NodeId(2), &vote);
-    assert_eq!(board.violated(), [SafetyRule::ElectionSafety]);
+    fixture.checker.event(NodeId(1), &vote);
+    fixture.checker.event(NodeId(1), &vote);
+    assert_eq!(fixture.violated(), []);
+    fixture.checker.event(NodeId(2), &vote);
+    assert_eq!(fixture.violated(), [SafetyRule::ElectionSafety]);
 }
 
 #[test]
 fn live_checker_detects_stale_read_and_lost_write() {
-    let mut board = Board::new();
-    let checker = &mut board.checker;
+    let mut fixture = Fixture::new();
+    let checker = &mut fixture.checker;
     let before = checker.highest_returned();
     checker.wrote(before, LogPosition::new(131, 7), Some(NodeId(3)));
     checker.read(checker.highest_returned(), Index(131), Some(NodeId(3)));
     // This read was invoked before the write returned, so it may see an older index.
     checker.read(before, Index(120), Some(NodeId(1)));
-    board.receive(&node(1));
-    assert_eq!(board.violated(), []);
-    let floor = board.checker.highest_returned();
-    board.checker.read(floor, Index(130), Some(NodeId(1)));
-    assert_eq!(board.violated(), [SafetyRule::Linearizability]);
-    board.receive(&other_log(2));
-    assert!(board.violated().contains(&SafetyRule::Durability), "{:?}", board.violated());
+    fixture.receive(&node(1));
+    assert_eq!(fixture.violated(), []);
+    let floor = fixture.checker.highest_returned();
+    fixture.checker.read(floor, Index(130), Some(NodeId(1)));
+    assert_eq!(fixture.violated(), [SafetyRule::Linearizability]);
+    fixture.receive(&other_log(2));
+    assert!(fixture.violated().contains(&SafetyRule::Durability), "{:?}", fixture.violated());
 }
 
 #[test]
 fn live_checker_tolerates_restarts_late_reports_and_quarantine() {
-    let mut board = Board::all(&[node(1), leader(3, 7)]);
-    let mut again = node(1);
-    again.status.epoch = Epoch(2);
-    (again.status.commit, again.status.applied) = (Index(96), Index(96));
-    board.receive(&again);
+    let mut fixture = Fixture::with_reports(&[node(1), leader(3, 7)]);
+    let mut restarted = node(1);
+    restarted.status.epoch = Epoch(2);
+    restarted.status.commit = Index(96);
+    restarted.status.applied = Index(96);
+    fixture.receive(&restarted);
     // A report from before the restart arrives late over another connection.
-    board.receive(&node(1));
+    fixture.receive(&node(1));
     let mut damaged = other_log(2);
     damaged.status.quarantined = true;
-    board.receive(&damaged);
-    assert_eq!(board.violated(), [], "{:#?}", board.view());
+    fixture.receive(&damaged);
+    assert_eq!(fixture.violated(), [], "{:#?}", fixture.view());
 }
 
 #[test]
 fn live_checker_resets_when_cluster_is_recreated() {
-    let mut board = Board::new();
-    board.at_us = 60_000_000;
-    board.receive(&leader(1, 7));
+    let mut fixture = Fixture::new();
+    fixture.at_us = 60_000_000;
+    fixture.receive(&leader(1, 7));
     let last_report = leader(3, 6);
-    board.receive(&last_report);
-    let reported_at_us = board.at_us;
-    board.checker.wrote(Index::ZERO, LogPosition::new(131, 7), None);
-    let late = board.checker.invoked(&EncodedCall::Query(Bytes::new()));
+    fixture.receive(&last_report);
+    let reported_at_us = fixture.at_us;
+    fixture.checker.wrote(Index::ZERO, LogPosition::new(131, 7), None);
+    let late = fixture.checker.invoked(&EncodedCall::Query(Bytes::new()));
     // The new cluster's nodes reuse the same terms and indexes, and their clocks restart.
-    board.at_us = 0;
-    board.receive(&node(1));
-    board.receive(&leader(2, 7));
+    fixture.at_us = 0;
+    fixture.receive(&node(1));
+    fixture.receive(&leader(2, 7));
     // The last report from a node of the old cluster may still be delivered again.
-    board.at_us = reported_at_us - 1;
-    board.receive(&last_report);
-    board.at_us = 10;
-    board.receive(&leader(4, 6));
+    fixture.at_us = reported_at_us - 1;
+    fixture.receive(&last_report);
+    fixture.at_us = 10;
+    fixture.receive(&leader(4, 6));
     let reply = KvReply::Stored.encode();
-    board.checker.ended(late, &OperationEnd::Wrote { entry: LogPosition::new(3, 1), reply: &reply }, None);
-    assert_eq!((board.violated(), board.checker.highest_returned()), (Vec::new(), Index::ZERO));
+    fixture.checker.ended(late, &OperationEnd::Wrote { entry: LogPosition::new(3, 1), reply: &reply }, None);
+    assert_eq!((fixture.violated(), fixture.checker.highest_returned()), (Vec::new(), Index::ZERO));
 }
 
 #[test]
 fn safety_verdict_is_unknown_while_data_is_missing() {
-    let board = Board::all(&[node(1), leader(3, 7)]);
+    let fixture = Fixture::with_reports(&[node(1), leader(3, 7)]);
     let missing = Some(String::from("no reports from n5 for 12s"));
-    let gap = board.checker.view(ReportCoverage { missing: missing.clone(), covered: 4, members: 5 });
-    let SafetyVerdict::Unknown { reason } = gap.verdict() else { panic!("{gap:#?}") };
+    let incomplete = fixture.checker.view(ReportCoverage { missing: missing.clone(), covered: 4, members: 5 });
+    let SafetyVerdict::Unknown { reason } = incomplete.verdict() else { panic!("{incomplete:#?}") };
     assert_eq!(Some(reason), missing);
-    assert!(gap.rules.iter().all(|line| matches!(line.verdict, SafetyVerdict::Unknown { .. })), "{gap:#?}");
-    let whole = board.view();
-    assert_eq!(whole.verdict(), SafetyVerdict::Ok);
+    assert!(
+        incomplete.rules.iter().all(|line| matches!(line.verdict, SafetyVerdict::Unknown { .. })),
+        "{incomplete:#?}"
+    );
+    let complete = fixture.view();
+    assert_eq!(complete.verdict(), SafetyVerdict::Ok);
     // Before the first write, linearizability is unknown, but the overall verdict is ok.
-    let line = |rule| whole.rules.iter().find(|line| line.rule == rule).unwrap();
+    let line = |rule| complete.rules.iter().find(|line| line.rule == rule).unwrap();
     assert!(matches!(line(SafetyRule::Linearizability).verdict, SafetyVerdict::Unknown { .. }));
     assert_eq!(line(SafetyRule::ElectionSafety).verdict, SafetyVerdict::Ok);
     // A missed event could have announced a second leader.
-    let mut board = board;
-    board.checker.record_missed(120);
-    let gap = board.view();
-    assert!(matches!(gap.rules[0].verdict, SafetyVerdict::Unknown { .. }), "{gap:#?}");
-    assert_eq!((gap.verdict().name(), gap.rules[2].verdict.name()), ("unknown", "ok"));
-    board.checker.set_now(5_000_000);
-    assert_eq!(board.view().verdict(), SafetyVerdict::Ok);
+    let mut fixture = fixture;
+    fixture.checker.record_missed(120);
+    let incomplete = fixture.view();
+    assert!(matches!(incomplete.rules[0].verdict, SafetyVerdict::Unknown { .. }), "{incomplete:#?}");
+    assert_eq!((incomplete.verdict().name(), incomplete.rules[2].verdict.name()), ("unknown", "ok"));
+    fixture.checker.set_now(5_000_000);
+    assert_eq!(fixture.view().verdict(), SafetyVerdict::Ok);
     // A violation takes precedence over missing reports.
-    let broken = Board::all(&[leader(1, 7), leader(2, 7)]).checker;
-    let gap = broken.view(ReportCoverage { missing, covered: 4, members: 5 });
-    assert!(matches!(gap.verdict(), SafetyVerdict::Violated { .. }));
+    let broken = Fixture::with_reports(&[leader(1, 7), leader(2, 7)]).checker;
+    let incomplete = broken.view(ReportCoverage { missing, covered: 4, members: 5 });
+    assert!(matches!(incomplete.verdict(), SafetyVerdict::Violated { .. }));
     assert_eq!(LiveChecker::default().view(ReportCoverage::default()).verdict().name(), "unknown");
 }
 
 /// Runs an operation that reads key `a`, or sets it to `set`, and that returns `reply`.
-fn client(checker: &mut LiveChecker, set: Option<&'static str>, reply: &KvReply, index: u64) {
+fn run_operation(checker: &mut LiveChecker, set: Option<&'static str>, reply: &KvReply, index: u64) {
     let key = Bytes::from("a");
     let call = match set {
         Some(value) => EncodedCall::Command(KvCommand::Set { key, value: value.into() }.encode()),
@@ -254,32 +263,32 @@ fn client(checker: &mut LiveChecker, set: Option<&'static str>, reply: &KvReply,
 fn live_checker_detects_wrong_value_only_if_value_checks_enabled() {
     let value = |value: &'static str| KvReply::Value(Some(value.into()));
     for checks_values in [true, false] {
-        let mut board = Board::new();
+        let mut fixture = Fixture::new();
         if checks_values {
-            board.checker.enable_value_checks();
+            fixture.checker.enable_value_checks();
         }
         // The first read establishes the value from before this console connected.
-        client(&mut board.checker, None, &value("0"), 3);
-        client(&mut board.checker, Some("1"), &KvReply::Stored, 4);
-        client(&mut board.checker, None, &value("1"), 4);
-        assert_eq!(board.violated(), []);
+        run_operation(&mut fixture.checker, None, &value("0"), 3);
+        run_operation(&mut fixture.checker, Some("1"), &KvReply::Stored, 4);
+        run_operation(&mut fixture.checker, None, &value("1"), 4);
+        assert_eq!(fixture.violated(), []);
         // This read has a valid index but a stale value.
-        client(&mut board.checker, None, &value("0"), 5);
-        assert_eq!(board.violated().contains(&SafetyRule::Linearizability), checks_values);
+        run_operation(&mut fixture.checker, None, &value("0"), 5);
+        assert_eq!(fixture.violated().contains(&SafetyRule::Linearizability), checks_values);
     }
 }
 
 #[test]
 fn live_checker_allows_write_with_unknown_outcome_to_apply_later() {
-    let mut board = Board::new();
-    board.checker.enable_value_checks();
-    let checker = &mut board.checker;
+    let mut fixture = Fixture::new();
+    fixture.checker.enable_value_checks();
+    let checker = &mut fixture.checker;
     let value = |value: &'static str| KvReply::Value(Some(value.into()));
-    client(checker, Some("1"), &KvReply::Stored, 4);
+    run_operation(checker, Some("1"), &KvReply::Stored, 4);
     let late = checker.invoked(&EncodedCall::Command(KvCommand::Set { key: "a".into(), value: "2".into() }.encode()));
     checker.ended(late, &OperationEnd::Unknown, None);
     for (read, index) in [("1", 4), ("2", 5)] {
-        client(checker, None, &value(read), index);
+        run_operation(checker, None, &value(read), index);
     }
-    assert_eq!(board.violated(), []);
+    assert_eq!(fixture.violated(), []);
 }

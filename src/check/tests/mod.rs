@@ -1,8 +1,8 @@
 //! Tests of the `check` module.
 
-mod histories;
 mod history;
 mod history_lines;
 mod live;
+mod model;
 mod traces;
-mod verdicts;
+mod wing_gong;

@@ -1,7 +1,7 @@
 //! Converts a Raft message to a JSON object with its ID, cause, type, term and fields.
 //!
-//! Messages that differ for the protocol produce different objects, except that the bytes of
-//! commands and snapshots are omitted.
+//! The object includes the fields that affect the protocol, but omits the bytes of commands and
+//! snapshots.
 
 use super::Json;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
@@ -15,8 +15,9 @@ pub fn id(envelope: &Envelope) -> String {
 }
 
 /// Formats what caused a message to be sent: either the ID of a received message, or text such as
-/// `boot`, `tick`, `client #4`, `disk 7` or `machine`. `epoch_of` returns a peer's newest known
-/// epoch. Earlier epochs are never needed, because nodes ignore messages from them.
+/// `boot`, `tick`, `client #4`, `disk 7` or `machine`. A message ID includes the sender's epoch
+/// (its number of starts), which `epoch_of` looks up. The newest epoch is always the right one,
+/// because nodes ignore messages from earlier epochs.
 #[must_use]
 pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> String {
     match cause {

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::cluster_model::KnownEntry;
-use super::{CheckResult, Property, broken};
+use super::cluster::EntryModel;
+use crate::check::{CheckResult, Property, broken};
 use crate::machine::kv::KvReply;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::raft::{Index, LogPosition};
@@ -20,7 +20,7 @@ const REPLY_COST_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, Default)]
 struct Session {
-    at: Index,
+    last_used_index: Index,
     time_us: u64,
     unanswered: u64,
     /// The applied commands by number, each with its log index and the cost of its reply in bytes.
@@ -33,8 +33,8 @@ pub(crate) struct SessionModel {
     limits: SessionLimits,
     open: BTreeMap<u64, Session>,
     stats: SessionStats,
-    /// The command in the newest entry, while it waits for its reply to be recorded. `None` if the
-    /// command is not applied.
+    /// Identifies the session command that was just applied, until its reply is recorded. `None` if
+    /// the newest entry applied no session command.
     pending_reply: Option<Stamp>,
     /// The first reply that a client received for each operation.
     first_replies: BTreeMap<u64, (LogPosition, Bytes)>,
@@ -68,7 +68,7 @@ impl SessionModel {
 
     /// Applies the committed session entry at `index`, and sets `entry.command` to the command that
     /// state machines must apply, if any.
-    pub(super) fn committed(&mut self, index: Index, entry: &mut KnownEntry) {
+    pub(super) fn committed(&mut self, index: Index, entry: &mut EntryModel) {
         let Some(request) = entry.session.take() else { return };
         let time_us = entry.proposed_at_us;
         let before = self.open.len();
@@ -77,14 +77,14 @@ impl SessionModel {
         self.stats.expired += (before - self.open.len()) as u64;
         match request {
             SessionRequest::Open => {
-                self.open.insert(index.0, Session { at: index, time_us, ..Session::default() });
+                self.open.insert(index.0, Session { last_used_index: index, time_us, ..Session::default() });
                 if self.open.len() > self.limits.sessions {
-                    self.close_oldest();
+                    self.evict_oldest();
                 }
             }
             SessionRequest::Submit { stamp, command } => {
                 entry.command = self.admit_command(index, time_us, stamp).then_some(command);
-                entry.is_repeated = entry.command.is_none();
+                entry.is_duplicate = entry.command.is_none();
                 self.pending_reply = entry.command.is_some().then_some(stamp);
             }
         }
@@ -95,33 +95,35 @@ impl SessionModel {
     pub(super) fn replied(&mut self, reply: Option<&KvReply>) {
         let (Some(stamp), Some(reply)) = (self.pending_reply.take(), reply) else { return };
         if let Some(session) = self.open.get_mut(&stamp.session) {
-            session.applied_commands.insert(stamp.number, (session.at, reply.encode().len() as u64 + REPLY_COST_BYTES));
+            session
+                .applied_commands
+                .insert(stamp.number, (session.last_used_index, reply.encode().len() as u64 + REPLY_COST_BYTES));
         }
-        let kept = |session: &Session| {
+        let cached = |session: &Session| {
             session.applied_commands.range(session.unanswered..).map(|(_, (_, bytes))| bytes).sum::<u64>()
         };
-        while self.open.values().map(kept).sum::<u64>() > self.limits.kept_bytes {
-            self.close_oldest();
+        while self.open.values().map(cached).sum::<u64>() > self.limits.kept_bytes {
+            self.evict_oldest();
         }
     }
 
-    fn close_oldest(&mut self) {
-        let oldest = self.open.iter().min_by_key(|(_, session)| session.at).map(|(id, _)| *id);
+    fn evict_oldest(&mut self) {
+        let oldest = self.open.iter().min_by_key(|(_, session)| session.last_used_index).map(|(id, _)| *id);
         oldest.and_then(|oldest| self.open.remove(&oldest));
         self.stats.replaced += 1;
     }
 
     fn admit_command(&mut self, index: Index, time_us: u64, stamp: Stamp) -> bool {
         let Some(session) = self.open.get_mut(&stamp.session) else { return false };
-        session.at = index;
+        session.last_used_index = index;
         session.time_us = time_us;
         session.unanswered = session.unanswered.max(stamp.unanswered);
         if session.applied_commands.contains_key(&stamp.number) {
             self.stats.repeated += 1;
             return false;
         }
-        let kept = session.applied_commands.range(session.unanswered..).count();
-        stamp.number >= session.unanswered && kept < self.limits.in_flight
+        let cached = session.applied_commands.range(session.unanswered..).count();
+        stamp.number >= session.unanswered && cached < self.limits.in_flight
     }
 
     /// Checks that a session reported as expired is not open.
@@ -136,8 +138,8 @@ impl SessionModel {
     /// index `applied`.
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
         match self.open.get(&stamp.session).and_then(|session| session.applied_commands.get(&stamp.number)) {
-            Some((at, _)) if *at <= applied => broken(Property::ExactlyOnce, || {
-                format!("{stamp:?} is reported as not applied, but took effect at {at}")
+            Some((index, _)) if *index <= applied => broken(Property::ExactlyOnce, || {
+                format!("{stamp:?} is reported as not applied, but took effect at {index}")
             }),
             _ => Ok(()),
         }

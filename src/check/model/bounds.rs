@@ -17,8 +17,8 @@
 //! The bounds come from the node's options, the exceptions from observed events, and the sizes from
 //! the checker's own model of the log.
 
-use super::cluster_model::{ClusterModel, NodeModel};
-use super::{CheckResult, Property, broken};
+use super::cluster::{ClusterModel, NodeModel};
+use crate::check::{CheckResult, Property, broken};
 use crate::raft::event::ProgressMode;
 use crate::raft::{
     Entry, EntryKind, Event, EventKind, FixedLimits, Index, NodeId, Options, PeerStatus, READS_WAITING_MAX, Role,
@@ -34,14 +34,14 @@ pub(super) struct Bounds {
     uncommitted_bytes: u64,
     snapshot_entries: u64,
     keep_entries: u64,
-    timeout: Ticks,
+    election_timeout: Ticks,
     snapshot_bytes: u64,
     keep_in_memory_bytes: u64,
     limits: FixedLimits,
 }
 
-/// Cumulative log sizes in bytes. Each is measured from the cluster's first entry up to one of a
-/// node's indexes, such as its commit index.
+/// The size of the log in bytes at several of a node's indexes, such as its commit index. Each size
+/// counts from index 1, so it includes compacted entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogBytes {
     /// The cumulative size of all entries before the first entry on disk.
@@ -56,14 +56,14 @@ pub(crate) struct LogBytes {
 }
 
 impl LogBytes {
-    pub(super) fn of(cluster: &ClusterModel, status: &Status) -> Option<Self> {
+    pub(super) fn from_status(cluster: &ClusterModel, status: &Status) -> Option<Self> {
         let node = Some(cluster.node(status.id)).filter(|node| node.installing.is_none())?;
         let up_to = |index: Index| {
             if index == Index::ZERO {
                 return Some(0);
             }
-            let (term, _) = node.log.at(index).or_else(|| cluster.committed_at(index))?;
-            Some(cluster.known(index, term)?.bytes_to)
+            let (term, _) = node.log.get(index).or_else(|| cluster.committed_at(index))?;
+            Some(cluster.entry(index, term)?.cumulative_bytes)
         };
         Some(Self {
             before_first: up_to(status.first_index.previous())?,
@@ -75,8 +75,8 @@ impl LogBytes {
         })
     }
 
-    /// Checks the log sizes that a node reports, which the node relies on to bound its memory. Also
-    /// checks that only applied entries were evicted from memory.
+    /// Checks the log sizes that a node reports, because the node limits its memory use by these
+    /// sizes. Also checks that only applied entries were evicted from memory.
     pub(crate) fn check(self, status: &Status) -> CheckResult {
         let uncommitted = if status.role == Role::Leader { self.last - self.commit } else { 0 };
         let in_memory = self.last - self.applied..=self.last - self.before_first;
@@ -93,7 +93,7 @@ impl LogBytes {
 }
 
 impl Bounds {
-    pub(super) fn of(options: &Options, limits: FixedLimits) -> Self {
+    pub(super) fn new(options: &Options, limits: FixedLimits) -> Self {
         Self {
             snapshot_bytes: options.snapshot_bytes,
             keep_in_memory_bytes: options.keep_in_memory_bytes,
@@ -104,7 +104,7 @@ impl Bounds {
             uncommitted_bytes: options.uncommitted_bytes_max,
             snapshot_entries: options.snapshot_entries,
             keep_entries: options.keep_entries,
-            timeout: options.election_timeout_ticks,
+            election_timeout: options.election_timeout_ticks,
         }
     }
 }
@@ -113,31 +113,32 @@ impl Bounds {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Usage {
     /// The size of the largest entry that the node has stored, in bytes.
-    largest: u64,
+    largest_entry_bytes: u64,
     /// The total size of the configuration entries that the node has stored, in bytes.
-    configurations: u64,
+    configuration_bytes: u64,
     /// The size of the entries stored in this iteration of the node loop, in bytes.
-    stored: u64,
-    /// The node's term and uncommitted bytes after the previous iteration of the node loop, if it
-    /// was the leader.
-    led: Option<(Term, u64)>,
+    stored_bytes: u64,
+    /// The term and the number of uncommitted bytes in the node's previous status, or `None` if the
+    /// node was not the leader.
+    previous_uncommitted: Option<(Term, u64)>,
     snapshot_bytes: u64,
     /// Whether a snapshot is being taken.
     taking_snapshot: bool,
-    /// The size of the committed log when the last snapshot was started or installed. `None` until
-    /// that iteration of the node loop ends.
-    grows_from: Option<u64>,
+    /// The size of the committed log when the last snapshot was started or installed. Log growth is
+    /// measured from this size. `None` until the node's next status provides the value.
+    bytes_at_last_snapshot: Option<u64>,
     /// Whether a snapshot was completed in this iteration of the node loop.
     snapshot_taken: bool,
-    /// Whether the followers changed in this iteration of the node loop: the node became leader, or
-    /// a follower joined, left, restarted or changed replication mode. If so, the followers'
-    /// progress does not show which entries had to be retained.
+    /// Whether the node became leader since its previous status, or a follower joined, left,
+    /// restarted or changed replication mode. Such a change makes the saved progress of the
+    /// followers unreliable, so checks that need it are skipped.
     followers_changed: bool,
     /// Whether entries were applied in this iteration of the node loop.
     applied: bool,
-    /// Two log sizes from the previous status, in bytes: the part evicted from memory, and the part
-    /// that all followers had.
-    evicted: (u64, u64),
+    /// The number of log bytes that the node had evicted from memory, as of its previous status.
+    evicted_bytes: u64,
+    /// The number of log bytes that all followers had, as of the node's previous status.
+    matched_bytes: u64,
     /// Whether the node's previous status showed it in quarantine.
     was_quarantined: bool,
     /// Whether any follower needs a snapshot.
@@ -153,29 +154,29 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn booted(entries: &[Entry], snapshot_bytes: u64) -> Self {
-        let largest = entries.iter().map(Entry::cost_bytes).max().unwrap_or(0);
-        Self { largest, snapshot_bytes, ..Self::default() }
+        let largest_entry_bytes = entries.iter().map(Entry::cost_bytes).max().unwrap_or(0);
+        Self { largest_entry_bytes, snapshot_bytes, ..Self::default() }
     }
 
-    pub(super) fn stored(&mut self, entries: &[Entry]) {
+    pub(super) fn record_entries(&mut self, entries: &[Entry]) {
         for entry in entries {
             let bytes = entry.cost_bytes();
-            self.largest = self.largest.max(bytes);
+            self.largest_entry_bytes = self.largest_entry_bytes.max(bytes);
             if entry.kind == EntryKind::Configuration {
-                self.configurations += bytes;
+                self.configuration_bytes += bytes;
             }
-            self.stored += bytes;
+            self.stored_bytes += bytes;
         }
     }
 
-    pub(super) fn installs(&mut self, size_bytes: u64) {
+    pub(super) fn record_snapshot_install(&mut self, size_bytes: u64) {
         self.snapshot_bytes = size_bytes;
-        self.grows_from = None;
+        self.bytes_at_last_snapshot = None;
     }
 
-    pub(super) fn takes_snapshot(&mut self) {
+    pub(super) fn record_snapshot_start(&mut self) {
         self.taking_snapshot = true;
-        self.grows_from = None;
+        self.bytes_at_last_snapshot = None;
     }
 
     pub(super) fn event(&mut self, event: &Event) {
@@ -192,21 +193,21 @@ impl Usage {
                 self.followers_changed = true;
             }
             EventKind::BecameLeader => {
-                self.led = None;
+                self.previous_uncommitted = None;
                 self.followers_changed = true;
             }
             _ => {}
         }
     }
 
-    /// Checks the node's status after an iteration of the node loop. `is_new` is set for a joining
-    /// node that cannot take a snapshot yet, because it does not know the membership at its applied
-    /// index.
+    /// Checks the resource usage in a node's status. `is_joining` exempts a joining node from
+    /// taking snapshots, because such a node does not yet know the membership to store in a
+    /// snapshot.
     pub(super) fn check(
         &mut self,
         bounds: &Bounds,
         node: &NodeModel,
-        is_new: bool,
+        is_joining: bool,
         bytes: Option<LogBytes>,
         status: &Status,
     ) -> CheckResult {
@@ -214,16 +215,16 @@ impl Usage {
         check_pending_reads(id, status)?;
         if let Some(bytes) = bytes {
             self.check_eviction(bounds, bytes, status)?;
-            self.grows_from.get_or_insert(bytes.commit);
+            self.bytes_at_last_snapshot.get_or_insert(bytes.commit);
         }
         self.check_windows(bounds, id, status)?;
         self.check_uncommitted(bounds, id, status)?;
         self.check_retained(bounds, bytes, status)?;
         self.check_compaction(bounds, id, status)?;
-        if !is_new {
+        if !is_joining {
             self.check_snapshot_due(bounds, node, bytes, status)?;
         }
-        self.stored = 0;
+        self.stored_bytes = 0;
         self.snapshot_taken = false;
         self.applied = false;
         self.followers_changed = false;
@@ -238,7 +239,7 @@ impl Usage {
     }
 
     fn check_windows(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
-        let max_bytes = bounds.window_bytes + bounds.append_bytes.max(self.largest);
+        let max_bytes = bounds.window_bytes + bounds.append_bytes.max(self.largest_entry_bytes);
         for peer in &status.peers {
             let messages = peer.in_flight_messages;
             let bytes = peer.in_flight_bytes;
@@ -261,12 +262,12 @@ impl Usage {
 
     fn check_uncommitted(&mut self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
         let term = status.hard_state.current_term;
-        let before = std::mem::take(&mut self.led);
+        let before = std::mem::take(&mut self.previous_uncommitted);
         if status.role != Role::Leader {
             return Ok(());
         }
         let bytes = status.uncommitted_bytes;
-        self.led = Some((term, bytes));
+        self.previous_uncommitted = Some((term, bytes));
         if (bytes == 0) != (status.commit == status.last.index) {
             return broken(Property::Bounds, || {
                 format!(
@@ -275,16 +276,16 @@ impl Usage {
                 )
             });
         }
-        let Some((_, inherited)) = before.filter(|(led, _)| *led == term) else { return Ok(()) };
-        let limit = inherited.max(bounds.uncommitted_bytes + self.largest) + self.configurations;
+        let Some((_, inherited)) = before.filter(|(leader_term, _)| *leader_term == term) else { return Ok(()) };
+        let limit = inherited.max(bounds.uncommitted_bytes + self.largest_entry_bytes) + self.configuration_bytes;
         if bytes <= limit {
             return Ok(());
         }
         broken(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {limit}"))
     }
 
-    /// If the node has just taken a snapshot, checks that the log retains no more of the entries
-    /// covered by the snapshot than allowed.
+    /// Checks that a node compacts its log after taking a snapshot. Only a limited number of
+    /// entries that the snapshot covers may remain.
     fn check_retained(&self, bounds: &Bounds, bytes: Option<LogBytes>, status: &Status) -> CheckResult {
         let id = status.id;
         let before_first = status.first_index.previous();
@@ -293,45 +294,52 @@ impl Usage {
         if !self.snapshot_taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
             return Ok(());
         }
-        // Since the previous status, a follower may have become responsive, caught up or gone
-        // silent. If the node has stepped down, assume that any follower may have been responsive,
-        // since that information is gone.
-        let stopped = status.role != Role::Leader;
-        let before =
-            self.follower_progress.iter().filter(|(_, awaited)| *awaited || stopped).map(|(matched, _)| *matched);
+        // A leader may retain entries for any follower that was responsive in the previous status
+        // or is responsive now. A leader that has stepped down no longer reports its followers, so
+        // assume that all of them were responsive.
+        let stepped_down = status.role != Role::Leader;
+        let before = self
+            .follower_progress
+            .iter()
+            .filter(|(_, was_retained_for)| *was_retained_for || stepped_down)
+            .map(|(matched, _)| *matched);
         let now = status.peers.iter().enumerate().filter(|(_, peer)| is_retained_for(bounds, peer)).map(
             |(position, peer)| {
                 let matched = self.follower_progress.get(position).map_or(peer.match_index, |(matched, _)| *matched);
                 matched.min(peer.match_index)
             },
         );
-        let lacks = before.chain(now).min().unwrap_or(Index(u64::MAX));
-        let is_log_smaller = status.log_bytes < self.snapshot_bytes + self.stored;
-        if is_log_smaller && (lacks < status.snapshot || self.followers_changed) {
+        let lowest_match = before.chain(now).min().unwrap_or(Index(u64::MAX));
+        let is_log_smaller = status.log_bytes < self.snapshot_bytes + self.stored_bytes;
+        if is_log_smaller && (lowest_match < status.snapshot || self.followers_changed) {
             return Ok(());
         }
         broken(Property::Bounds, || {
             format!(
                 "{id} keeps {kept} entries with {kept_bytes} bytes behind its snapshot at {}; the limits are {} and {}. Its \
-                 followers lack entries after {lacks}; the log has {} bytes, the snapshot {}",
+                 followers lack entries after {lowest_match}; the log has {} bytes, the snapshot {}",
                 status.snapshot, bounds.keep_entries, bounds.limits.keep_bytes, status.log_bytes, self.snapshot_bytes
             )
         })
     }
 
-    /// If the node has just taken a snapshot that is larger than its log, checks that the log still
-    /// has the entries that followers lack. Without those entries, a slow follower could need one
+    /// Checks that compaction keeps the entries that responsive followers still need, as long as
+    /// the log is smaller than the snapshot. Without those entries, a slow follower could need one
     /// snapshot after another indefinitely.
     fn check_compaction(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
-        let is_log_smaller = self.log_bytes + self.stored < self.snapshot_bytes;
+        let is_log_smaller = self.log_bytes + self.stored_bytes < self.snapshot_bytes;
         if !self.snapshot_taken || !is_log_smaller || self.followers_changed {
             return Ok(());
         }
         let before_first = status.first_index.previous();
-        let lacking = status.peers.iter().zip(&self.follower_progress).find(|(peer, (had, was_awaited))| {
-            let had_all = *had >= self.before_first;
-            *was_awaited && is_retained_for(bounds, peer) && had_all && peer.match_index.max(*had) < before_first
-        });
+        let lacking =
+            status.peers.iter().zip(&self.follower_progress).find(|(peer, (previous_match, was_retained_for))| {
+                let could_catch_up = *previous_match >= self.before_first;
+                *was_retained_for
+                    && is_retained_for(bounds, peer)
+                    && could_catch_up
+                    && peer.match_index.max(*previous_match) < before_first
+            });
         let Some((peer, _)) = lacking else { return Ok(()) };
         broken(Property::Bounds, || {
             format!("{id} has compacted its log up to {before_first}, but {} has only {}", peer.id, peer.match_index)
@@ -347,7 +355,8 @@ impl Usage {
         status: &Status,
     ) -> CheckResult {
         let entries = status.applied.0.saturating_sub(status.snapshot.0);
-        let grown = bytes.zip(self.grows_from).map_or(0, |(bytes, from)| bytes.applied.saturating_sub(from));
+        let grown =
+            bytes.zip(self.bytes_at_last_snapshot).map_or(0, |(bytes, from)| bytes.applied.saturating_sub(from));
         let is_long = entries >= bounds.snapshot_entries || (entries > 0 && grown >= bounds.snapshot_bytes);
         let is_worthwhile =
             self.snapshot_bytes <= bounds.limits.large_snapshot_bytes || grown >= self.snapshot_bytes / 4;
@@ -355,9 +364,10 @@ impl Usage {
             return Ok(());
         }
         let is_within_limits = entries < bounds.snapshot_entries.saturating_mul(4) && grown < bounds.snapshot_bytes;
-        let may_defer = is_within_limits || status.log_bytes < self.snapshot_bytes + self.stored;
-        let sends = self.sends_snapshot || status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
-        if may_defer && sends {
+        let may_defer = is_within_limits || status.log_bytes < self.snapshot_bytes + self.stored_bytes;
+        let is_sending_snapshot =
+            self.sends_snapshot || status.peers.iter().any(|peer| peer.mode == ProgressMode::Snapshot);
+        if may_defer && is_sending_snapshot {
             return Ok(());
         }
         broken(Property::Bounds, || {
@@ -369,23 +379,27 @@ impl Usage {
         })
     }
 
-    /// Checks that a follower with a large state evicts applied entries from memory, and that a
-    /// leader evicts no entry that a follower lacks.
+    /// Checks which entries a node evicts from memory. A follower with a large state machine must
+    /// evict applied entries. A leader must keep the entries that its followers still need.
     fn check_eviction(&mut self, bounds: &Bounds, bytes: LogBytes, status: &Status) -> CheckResult {
         let id = status.id;
         let evicted = bytes.last.saturating_sub(status.log_bytes);
-        let (evicted_before, matched_before) = std::mem::replace(&mut self.evicted, (evicted, bytes.matched));
+        let evicted_before = std::mem::replace(&mut self.evicted_bytes, evicted);
+        let matched_before = std::mem::replace(&mut self.matched_bytes, bytes.matched);
         if !self.applied || self.snapshot_taken || self.followers_changed {
             return Ok(());
         }
-        if self.led.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {
+        if self.previous_uncommitted.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {
             return broken(Property::Bounds, || format!("{id} evicts entries that a follower lacks"));
         }
         let is_large = self.snapshot_bytes / 4 > bounds.keep_in_memory_bytes;
-        let is_exempt = self.led.is_some() || status.role == Role::Leader || self.was_quarantined || status.quarantined;
+        let is_exempt = self.previous_uncommitted.is_some()
+            || status.role == Role::Leader
+            || self.was_quarantined
+            || status.quarantined;
         let held = bytes.applied.saturating_sub(evicted);
         let limit = bounds.keep_in_memory_bytes;
-        if is_large && !is_exempt && held > limit + self.largest {
+        if is_large && !is_exempt && held > limit + self.largest_entry_bytes {
             return broken(Property::Bounds, || {
                 format!("{id} keeps {held} bytes of applied entries; the limit is {limit}")
             });
@@ -397,7 +411,7 @@ impl Usage {
 /// Returns whether the leader retains entries for a follower, which it does if the follower is
 /// responsive and does not need a snapshot.
 fn is_retained_for(bounds: &Bounds, peer: &PeerStatus) -> bool {
-    peer.silent_ticks < bounds.timeout && peer.mode != ProgressMode::Snapshot
+    peer.silent_ticks < bounds.election_timeout && peer.mode != ProgressMode::Snapshot
 }
 
 fn check_pending_reads(id: NodeId, status: &Status) -> CheckResult {

@@ -12,16 +12,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::history::{Call, CallResult, HistoryEvent, HistoryRecord};
 use super::wing_gong::{self, KeyEffect, KeyOperation, SearchResult};
-use super::{Property, Violation};
+use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
+use crate::check::{Property, Violation};
 use crate::util::text::sanitize;
 
 /// The maximum number of search steps for one key.
 pub const STEPS_MAX: usize = 200_000;
 
 /// The maximum number of operations listed in a violation's evidence.
-const NAMED_MAX: usize = 8;
+const LISTED_OPERATIONS_MAX: usize = 8;
 
 /// Statistics about a history in which no violation was found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,9 +39,9 @@ pub struct Summary {
     pub undecided: Vec<Bytes>,
 }
 
-/// How an operation ended. `at` is the position of its completion record in the history.
-enum End {
-    Ok { at: u64, result: CallResult },
+/// How an operation ended. `position` locates its completion record in the history.
+enum Completion {
+    Ok { position: u64, result: CallResult },
     Fail,
     Unknown,
 }
@@ -51,9 +51,10 @@ struct Operation {
     client: String,
     key: Bytes,
     call: Call,
-    /// The position of the invocation record. It serves as a timestamp without ties.
+    /// The position of the invocation record in the history. Positions are unique, so they are used
+    /// instead of timestamps to order operations.
     invoked: u64,
-    end: Option<End>,
+    end: Option<Completion>,
 }
 
 fn malformed(evidence: String) -> Violation {
@@ -69,19 +70,19 @@ pub fn check_history(records: &[HistoryRecord]) -> Result<Summary, Violation> {
 
 /// Like [`check_history`], but with at most `steps_max` search steps per key.
 pub fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> Result<Summary, Violation> {
-    let operations = pair(records)?;
+    let operations = pair_records(records)?;
     let mut summary = Summary { operations: operations.len() as u64, ..Summary::default() };
     let mut keys: BTreeMap<&Bytes, Vec<&Operation>> = BTreeMap::new();
     for operation in &operations {
         match &operation.end {
-            Some(End::Ok { .. }) => summary.ok += 1,
-            Some(End::Fail) => summary.fail += 1,
-            Some(End::Unknown) | None => summary.info += 1,
+            Some(Completion::Ok { .. }) => summary.ok += 1,
+            Some(Completion::Fail) => summary.fail += 1,
+            Some(Completion::Unknown) | None => summary.info += 1,
         }
         keys.entry(&operation.key).or_default().push(operation);
     }
-    for (key, on_key) in keys {
-        let key_operations: Vec<KeyOperation> = on_key
+    for (key, operations_on_key) in keys {
+        let key_operations: Vec<KeyOperation> = operations_on_key
             .iter()
             .map(|operation| to_key_operation(operation))
             .collect::<Result<Vec<_>, _>>()?
@@ -92,7 +93,7 @@ pub fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> 
             SearchResult::Linearizable => summary.linearizable += 1,
             SearchResult::Undecided => summary.undecided.push(key.clone()),
             SearchResult::Impossible(stuck) => {
-                let evidence = evidence(key, &on_key, &stuck);
+                let evidence = evidence(key, &operations_on_key, &stuck);
                 return Err(Violation { property: Property::Linearizability, evidence });
             }
         }
@@ -101,10 +102,10 @@ pub fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> 
 }
 
 /// Pairs each invocation with its completion, and checks that the history is well-formed.
-fn pair(records: &[HistoryRecord]) -> Result<Vec<Operation>, Violation> {
+fn pair_records(records: &[HistoryRecord]) -> Result<Vec<Operation>, Violation> {
     let mut operations: Vec<Operation> = Vec::new();
     let mut positions: BTreeMap<u64, usize> = BTreeMap::new();
-    let mut busy: BTreeMap<String, u64> = BTreeMap::new();
+    let mut open_by_client: BTreeMap<String, u64> = BTreeMap::new();
     let mut retired: BTreeSet<String> = BTreeSet::new();
     let mut last_t_ns = 0;
     for (position, HistoryRecord { op, t_ns, event }) in records.iter().enumerate() {
@@ -120,7 +121,7 @@ fn pair(records: &[HistoryRecord]) -> Result<Vec<Operation>, Violation> {
             if retired.contains(client) {
                 return Err(malformed(format!("{} invokes operation {op} after an info", name())));
             }
-            if let Some(other) = busy.insert(client.clone(), *op) {
+            if let Some(other) = open_by_client.insert(client.clone(), *op) {
                 return Err(malformed(format!("{} invokes operation {op} while {other} is open", name())));
             }
             positions.insert(*op, operations.len());
@@ -130,20 +131,20 @@ fn pair(records: &[HistoryRecord]) -> Result<Vec<Operation>, Violation> {
             operations.push(Operation { op: *op, client, key, call, invoked: position as u64, end: None });
             continue;
         }
-        let operation = positions.get(op).and_then(|at| operations.get_mut(*at));
+        let operation = positions.get(op).and_then(|position| operations.get_mut(*position));
         let Some(operation) = operation else {
             return Err(malformed(format!("operation {op} ends without an invoke")));
         };
         if operation.end.is_some() {
             return Err(malformed(format!("operation {op} ends twice")));
         }
-        busy.remove(&operation.client);
+        open_by_client.remove(&operation.client);
         operation.end = Some(match event {
-            HistoryEvent::Ok { result, .. } => End::Ok { at: position as u64, result: result.clone() },
-            HistoryEvent::Fail { .. } => End::Fail,
+            HistoryEvent::Ok { result, .. } => Completion::Ok { position: position as u64, result: result.clone() },
+            HistoryEvent::Fail { .. } => Completion::Fail,
             HistoryEvent::Info { .. } | HistoryEvent::Invoke { .. } => {
                 retired.insert(operation.client.clone());
-                End::Unknown
+                Completion::Unknown
             }
         });
     }
@@ -154,9 +155,9 @@ fn pair(records: &[HistoryRecord]) -> Result<Vec<Operation>, Violation> {
 /// result.
 fn to_key_operation(operation: &Operation) -> Result<Option<KeyOperation>, Violation> {
     let (returned, result) = match &operation.end {
-        Some(End::Fail) => return Ok(None),
-        Some(End::Ok { at, result }) => (Some(*at), Some(result)),
-        Some(End::Unknown) | None => (None, None),
+        Some(Completion::Fail) => return Ok(None),
+        Some(Completion::Ok { position, result }) => (Some(*position), Some(result)),
+        Some(Completion::Unknown) | None => (None, None),
     };
     let wrong =
         || malformed(format!("operation {} ({}) has a result of the wrong type", operation.op, operation.call.name()));
@@ -208,12 +209,12 @@ fn describe(operation: &Operation) -> String {
         Call::Incr(delta) => format!("incr {delta}"),
     };
     let ended = match &operation.end {
-        Some(End::Ok { result: CallResult::Done, .. }) => "ok".to_owned(),
-        Some(End::Ok { result: CallResult::Value(value), .. }) => format!("ok {}", format_value(value.as_ref())),
-        Some(End::Ok { result: CallResult::Bool(yes), .. }) => format!("ok {yes}"),
-        Some(End::Ok { result: CallResult::Number(number), .. }) => format!("ok {number}"),
-        Some(End::Fail) => "fail".to_owned(),
-        Some(End::Unknown) | None => "unknown".to_owned(),
+        Some(Completion::Ok { result: CallResult::Done, .. }) => "ok".to_owned(),
+        Some(Completion::Ok { result: CallResult::Value(value), .. }) => format!("ok {}", format_value(value.as_ref())),
+        Some(Completion::Ok { result: CallResult::Bool(flag), .. }) => format!("ok {flag}"),
+        Some(Completion::Ok { result: CallResult::Number(number), .. }) => format!("ok {number}"),
+        Some(Completion::Fail) => "fail".to_owned(),
+        Some(Completion::Unknown) | None => "unknown".to_owned(),
     };
     format!("operation {} of {} ({request}: {ended})", operation.op, sanitize(operation.client.as_bytes()))
 }
@@ -222,22 +223,23 @@ fn describe(operation: &Operation) -> String {
 /// read.
 fn evidence(key: &Bytes, all: &[&Operation], stuck: &[KeyOperation]) -> String {
     let find = |wanted: &KeyOperation| all.iter().find(|operation| operation.invoked == wanted.invoked);
-    let certain = stuck.iter().filter(|operation| operation.returned.is_some()).filter_map(find);
-    let mut named: Vec<String> = certain.clone().take(NAMED_MAX).map(|operation| describe(operation)).collect();
-    for operation in certain.take(NAMED_MAX) {
-        let Some(End::Ok { result: CallResult::Value(Some(value)), .. }) = &operation.end else { continue };
+    let completed = stuck.iter().filter(|operation| operation.returned.is_some()).filter_map(find);
+    let mut descriptions: Vec<String> =
+        completed.clone().take(LISTED_OPERATIONS_MAX).map(|operation| describe(operation)).collect();
+    for operation in completed.take(LISTED_OPERATIONS_MAX) {
+        let Some(Completion::Ok { result: CallResult::Value(Some(value)), .. }) = &operation.end else { continue };
         let mut writers = all.iter().filter(|other| match &other.call {
             Call::Set(new) | Call::Cas { new, .. } => new == value,
             Call::Get | Call::Del | Call::Incr(_) => false,
         });
         match (writers.next(), all.iter().any(|other| matches!(other.call, Call::Incr(_)))) {
             (Some(writer), _) => {
-                named.push(format!("{} was written by {}", format_value(Some(value)), describe(writer)));
+                descriptions.push(format!("{} was written by {}", format_value(Some(value)), describe(writer)));
             }
-            (None, false) => named.push(format!("no operation wrote {}", format_value(Some(value)))),
+            (None, false) => descriptions.push(format!("no operation wrote {}", format_value(Some(value)))),
             (None, true) => {}
         }
     }
     let key = sanitize(key);
-    format!("the operations on key `{key}` are not linearizable: no order explains {}", named.join("; "))
+    format!("the operations on key `{key}` are not linearizable: no order explains {}", descriptions.join("; "))
 }

@@ -1,8 +1,9 @@
 //! Checks the values seen by a running cluster's clients for linearizability, over bounded windows.
 //!
-//! A key is checked whenever it has no open operations: the checker searches for an order that
-//! explains all results since the previous such point. The key's value at that point is known if
-//! its last operation did not overlap any other.
+//! Each key is checked whenever all operations on it have completed. The operations since the
+//! previous check form a window, and the checker searches for an order that explains their results.
+//! If the window's last operation overlapped no other, its result gives the initial value for the
+//! next window.
 //!
 //! Memory is bounded by discarding information. The checker may therefore miss a violation, but it
 //! never reports a false one, provided that there are no other writers.
@@ -12,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::clients::{effect, format_value};
-use super::history::{Call, EncodedCall, HistoryEvent};
 use super::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
-use super::{CheckResult, Property, broken};
+use crate::check::history::{Call, EncodedCall, HistoryEvent};
+use crate::check::{CheckResult, Property, broken};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::util::text::sanitize;
 
@@ -29,7 +30,7 @@ const OPERATIONS_MAX: usize = 128;
 const STEPS_MAX: usize = 5_000;
 
 /// The maximum number of operations listed in a violation's evidence.
-const NAMED_MAX: usize = 4;
+const LISTED_OPERATIONS_MAX: usize = 4;
 
 /// The maximum number of keys remembered as having a write with an unknown outcome. Beyond this
 /// limit, checking stops.
@@ -37,7 +38,7 @@ const TAINTED_MAX: usize = 4_096;
 
 /// A client operation that has not completed yet.
 #[derive(Debug)]
-pub(super) struct OpenOperation {
+pub(in crate::check) struct OpenOperation {
     key: Bytes,
     call: Call,
     invoked: u64,
@@ -59,18 +60,19 @@ struct KeyWindow {
     before: InitialValue,
     operations: Vec<KeyOperation>,
     open: usize,
-    /// Whether the window grew too large. It stays abandoned until the key has no open operations.
+    /// Whether too many operations on this key have accumulated to check them. Checking resumes
+    /// once all open operations on the key have completed.
     is_abandoned: bool,
 }
 
 /// The recent operations of clients, grouped by key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ClientWindow {
+pub(in crate::check) struct ClientWindow {
     keys: BTreeMap<Bytes, KeyWindow>,
     /// The keys with a write of unknown outcome, which may take effect at any later time.
     tainted: BTreeSet<Bytes>,
-    /// The number of open operations that are not being tracked. No new key is tracked until this
-    /// drops to zero.
+    /// The number of open operations on keys that are not being checked. The checker only starts on
+    /// a new key while this is zero, because it could otherwise miss a write to that key.
     untracked: usize,
     /// A logical clock that advances on every invocation and completion.
     clock: u64,
@@ -78,7 +80,7 @@ pub(super) struct ClientWindow {
 
 impl ClientWindow {
     /// Records an invocation. Returns `None` if the call is not a single-key operation.
-    pub(super) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
+    pub(in crate::check) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
         let (key, call) = match encoded {
             EncodedCall::Command(command) => Call::of_command(&KvCommand::decode(command).ok()?),
             EncodedCall::Query(query) => Call::of_query(&KvQuery::decode(query).ok()?)?,
@@ -104,9 +106,9 @@ impl ClientWindow {
         unused.is_some_and(|unused| self.keys.remove(&unused).is_some())
     }
 
-    /// Records the completion of an operation. If that leaves its key with no open operations,
-    /// checks the key's recent operations where possible and returns the result.
-    pub(super) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
+    /// Records the completion of an operation. Once all operations on the key have completed,
+    /// checks them for linearizability. Returns `None` if no check was made or the search gave up.
+    pub(in crate::check) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
         self.clock += 1;
         let OpenOperation { key, call, invoked, is_tracked } = operation;
         let (returned, result) = match end {
@@ -161,9 +163,14 @@ impl KeyWindow {
             SearchResult::Linearizable => Some(Ok(())),
             SearchResult::Undecided => None,
             SearchResult::Impossible(stuck) => Some(broken(Property::Linearizability, || {
-                let named: Vec<_> = stuck.iter().take(NAMED_MAX).map(|stuck| describe(&stuck.effect)).collect();
+                let descriptions: Vec<_> =
+                    stuck.iter().take(LISTED_OPERATIONS_MAX).map(|stuck| describe(&stuck.effect)).collect();
                 let held = format_value(before.as_ref());
-                format!("key `{}` held {held}, and no order of writes explains {}", sanitize(key), named.join(", "))
+                format!(
+                    "key `{}` held {held}, and no order of writes explains {}",
+                    sanitize(key),
+                    descriptions.join(", ")
+                )
             })),
         }
     }
@@ -171,10 +178,12 @@ impl KeyWindow {
     /// Starts a new window of operations. The key's current value, if known, becomes the initial
     /// value.
     fn restart(&mut self) {
-        let certain = self.operations.iter().filter(|operation| operation.returned.is_some());
-        let last = certain.clone().max_by_key(|operation| operation.invoked);
+        let completed = self.operations.iter().filter(|operation| operation.returned.is_some());
+        let last = completed.clone().max_by_key(|operation| operation.invoked);
         let is_alone = |last: &KeyOperation| {
-            certain.clone().all(|other| other == last || other.returned.is_some_and(|returned| returned < last.invoked))
+            completed
+                .clone()
+                .all(|other| other == last || other.returned.is_some_and(|returned| returned < last.invoked))
         };
         if last.is_some() || self.is_abandoned {
             let alone = last.filter(|last| !self.is_abandoned && is_alone(last));

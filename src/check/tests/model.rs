@@ -1,124 +1,16 @@
-//! Tests of the linearizability search and the simulation checker, using valid histories and
-//! histories with a single defect.
+//! Tests that the checker for simulated runs detects violations in scripted node actions.
 
-use crate::check::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
+use bytes::Bytes;
+
 use crate::check::{CheckResult, Checker, Property};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::event::ProgressMode;
 use crate::raft::message::{AppendEntriesReply, AppendOutcome};
-use crate::raft::rng::Rng;
 use crate::raft::{
     Base, Cause, Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Event, EventKind, HardState, Index,
     LogPosition, Message, NodeId, Options, PeerStatus, Persist, READS_WAITING_MAX, Raft, Recovered, Role,
     SESSIONS_SINCE, SnapshotRequest, Status, SyncPoint, Term,
 };
-use bytes::Bytes;
-
-const STEPS: usize = 100_000;
-
-fn value(text: &'static str) -> Bytes {
-    Bytes::from_static(text.as_bytes())
-}
-
-fn get(invoked: u64, returned: u64, found: Option<&'static str>) -> KeyOperation {
-    KeyOperation { invoked, returned: Some(returned), effect: KeyEffect::Get(found.map(value)) }
-}
-
-fn set(invoked: u64, returned: u64, text: &'static str) -> KeyOperation {
-    KeyOperation { invoked, returned: Some(returned), effect: KeyEffect::Set(value(text)) }
-}
-
-fn impossible(operations: &[KeyOperation]) -> bool {
-    matches!(search(operations, STEPS), SearchResult::Impossible(_))
-}
-
-#[test]
-fn sequential_history_is_linearizable() {
-    assert_eq!(search(&[], STEPS), SearchResult::Linearizable);
-    assert_eq!(search(&[get(0, 1, None), set(2, 3, "a"), get(4, 5, Some("a"))], STEPS), SearchResult::Linearizable);
-}
-
-#[test]
-fn concurrent_operations_may_linearize_in_either_order() {
-    for (first, second) in [(None, Some("a")), (Some("a"), Some("a")), (None, None)] {
-        let history = [set(0, 10, "a"), get(1, 2, first), get(3, 4, second)];
-        assert_eq!(search(&history, STEPS), SearchResult::Linearizable, "{first:?} {second:?}");
-    }
-    // Once one read has observed the write, every later read must observe it too.
-    assert!(impossible(&[set(0, 10, "a"), get(1, 2, Some("a")), get(3, 4, None)]));
-}
-
-#[test]
-fn linearizability_search_detects_stale_read() {
-    assert!(impossible(&[set(0, 1, "a"), set(2, 3, "b"), get(4, 5, Some("a"))]));
-}
-
-#[test]
-fn linearizability_search_detects_lost_write() {
-    assert!(impossible(&[set(0, 1, "a"), get(2, 3, None)]));
-}
-
-#[test]
-fn linearizability_search_detects_read_of_value_never_written() {
-    assert!(impossible(&[set(0, 1, "a"), get(2, 3, Some("b"))]));
-}
-
-#[test]
-fn write_with_unknown_outcome_may_apply_late_or_never() {
-    let unknown = KeyOperation { invoked: 0, returned: None, effect: KeyEffect::Set(value("a")) };
-    assert_eq!(search(&[unknown.clone(), get(5, 6, None)], STEPS), SearchResult::Linearizable);
-    assert_eq!(search(&[unknown.clone(), get(5, 6, None), get(7, 8, Some("a"))], STEPS), SearchResult::Linearizable);
-    assert!(impossible(&[unknown, get(5, 6, Some("a")), get(7, 8, None)]));
-}
-
-#[test]
-fn linearizability_search_allows_only_one_competing_cas_to_succeed() {
-    let cas = |invoked, new, swapped| KeyOperation {
-        invoked,
-        returned: Some(10),
-        effect: KeyEffect::Cas { expected: None, new: value(new), swapped: Some(swapped) },
-    };
-    assert_eq!(search(&[cas(0, "a", true), cas(1, "b", false)], STEPS), SearchResult::Linearizable);
-    assert!(impossible(&[cas(0, "a", true), cas(1, "b", true)]));
-}
-
-#[test]
-fn linearizability_search_detects_increment_applied_twice() {
-    let incr = |invoked, returned, delta, sum| KeyOperation {
-        invoked,
-        returned: Some(returned),
-        effect: KeyEffect::Incr { delta, sum: Some(Some(sum)) },
-    };
-    assert_eq!(search(&[incr(0, 1, 1, 1), incr(2, 3, 2, 3)], STEPS), SearchResult::Linearizable);
-    assert!(impossible(&[incr(0, 1, 1, 1), incr(2, 3, 2, 4)]));
-}
-
-#[test]
-fn linearizability_search_detects_successful_delete_of_missing_key() {
-    let delete = |invoked, existed| KeyOperation {
-        invoked,
-        returned: Some(invoked + 1),
-        effect: KeyEffect::Delete(Some(existed)),
-    };
-    assert_eq!(
-        search(&[delete(0, false), set(2, 3, "a"), delete(4, true), delete(6, false)], STEPS),
-        SearchResult::Linearizable
-    );
-    assert!(impossible(&[delete(0, true)]));
-}
-
-#[test]
-fn linearizability_search_gives_up_at_step_limit() {
-    let history: Vec<_> = (0..40)
-        .map(|at| KeyOperation {
-            invoked: at,
-            returned: Some(1_000),
-            effect: KeyEffect::Incr { delta: 1 << at, sum: None },
-        })
-        .chain([KeyOperation { invoked: 2_000, returned: Some(2_001), effect: KeyEffect::Get(Some(value("never"))) }])
-        .collect();
-    assert_eq!(search(&history, 1_000), SearchResult::Undecided);
-}
 
 /// Feeds the checker the scripted actions of a three-node cluster.
 #[derive(Clone)]
@@ -141,7 +33,7 @@ fn persist(number: u64, hard_state: Option<HardState>, entries: Vec<Entry>) -> P
     }
 }
 
-fn hard(term: u64, vote: u64) -> HardState {
+fn voted_in_term(term: u64, vote: u64) -> HardState {
     HardState { current_term: Term(term), voted_for: Some(NodeId(vote)) }
 }
 
@@ -181,7 +73,7 @@ impl Fixture {
     /// Elects n1 as the leader of term 1, with the votes of n1 and n2.
     fn elect(&mut self) {
         for id in [1, 2] {
-            self.write(id, Some(hard(1, 1)), vec![]).unwrap();
+            self.write(id, Some(voted_in_term(1, 1)), vec![]).unwrap();
             self.sync(id).unwrap();
         }
         self.checker.event(NodeId(1), &event(1, EventKind::BecameLeader)).unwrap();
@@ -193,13 +85,13 @@ impl Fixture {
 }
 
 fn command() -> KvCommand {
-    KvCommand::Set { key: value("k"), value: value("v") }
+    KvCommand::Set { key: Bytes::from("k"), value: Bytes::from("v") }
 }
 
 #[test]
 fn checker_rejects_leader_without_majority_of_votes() {
     let mut fixture = Fixture::new();
-    fixture.write(1, Some(hard(1, 1)), vec![]).unwrap();
+    fixture.write(1, Some(voted_in_term(1, 1)), vec![]).unwrap();
     fixture.sync(1).unwrap();
     assert_eq!(
         violated_property(fixture.checker.event(NodeId(1), &event(1, EventKind::BecameLeader))),
@@ -217,7 +109,7 @@ fn checker_detects_second_leader_or_vote_in_one_term() {
     );
     let mut fixture = Fixture::new();
     fixture.elect();
-    fixture.write(2, Some(hard(1, 3)), vec![]).unwrap();
+    fixture.write(2, Some(voted_in_term(1, 3)), vec![]).unwrap();
     assert_eq!(violated_property(fixture.sync(2)), Some(Property::ElectionSafety));
 }
 
@@ -300,7 +192,7 @@ fn checker_detects_acknowledged_write_lost_in_crash() {
     fixture.checker.write_returned(7, &command.encode(), position, &reply).unwrap();
     fixture.checker.crashed(NodeId(2), 0, false).unwrap();
     // The node restarts without the entry, and is not quarantined.
-    let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), ..Recovered::default() };
+    let recovered = Recovered { epoch: Epoch(2), hard_state: voted_in_term(1, 1), ..Recovered::default() };
     assert_eq!(violated_property(fixture.checker.booted(NodeId(2), &recovered)), Some(Property::Durability));
     let whole = Recovered { base: Base::default(), entries: vec![first], ..recovered };
     fixture.checker.booted(NodeId(2), &whole).unwrap();
@@ -331,25 +223,27 @@ fn checker_rejects_leaving_quarantine_without_committed_entries() {
     fixture.checker.damaged(NodeId(2));
     let quarantine = Some("an entry is gone".to_owned());
     let entries = vec![first];
-    let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), entries, quarantine, ..Recovered::default() };
+    let recovered =
+        Recovered { epoch: Epoch(2), hard_state: voted_in_term(1, 1), entries, quarantine, ..Recovered::default() };
     fixture.checker.booted(NodeId(2), &recovered).unwrap();
-    let left = event(1, EventKind::QuarantineLeft);
-    assert_eq!(violated_property(fixture.checker.clone().event(NodeId(2), &left)), Some(Property::Durability));
+    let remaining = event(1, EventKind::QuarantineLeft);
+    assert_eq!(violated_property(fixture.checker.clone().event(NodeId(2), &remaining)), Some(Property::Durability));
     fixture.write(2, None, vec![second]).unwrap();
     fixture.sync(2).unwrap();
-    fixture.checker.event(NodeId(2), &left).unwrap();
+    fixture.checker.event(NodeId(2), &remaining).unwrap();
 }
 
 #[test]
 fn checker_detects_damaged_entry_in_recovered_log() {
     let mut fixture = Fixture::new();
     let mut first = entry(Digest(0), 1, 1, None);
-    fixture.write(2, Some(hard(1, 1)), vec![first.clone()]).unwrap();
+    fixture.write(2, Some(voted_in_term(1, 1)), vec![first.clone()]).unwrap();
     fixture.sync(2).unwrap();
     fixture.checker.crashed(NodeId(2), 0, false).unwrap();
     fixture.checker.damaged(NodeId(2));
     first.proposed_at_us ^= 1;
-    let recovered = Recovered { epoch: Epoch(2), hard_state: hard(1, 1), entries: vec![first], ..Recovered::default() };
+    let recovered =
+        Recovered { epoch: Epoch(2), hard_state: voted_in_term(1, 1), entries: vec![first], ..Recovered::default() };
     assert_eq!(violated_property(fixture.checker.booted(NodeId(2), &recovered)), Some(Property::Detection));
 }
 
@@ -360,7 +254,7 @@ fn checker_detects_decreasing_log_timestamps() {
     let first = at(Digest(0), 1, 500);
     let later = at(first.chain, 2, 500);
     let earlier = at(first.chain, 2, 499);
-    fixture.write(1, Some(hard(1, 1)), vec![first]).unwrap();
+    fixture.write(1, Some(voted_in_term(1, 1)), vec![first]).unwrap();
     let mut other = fixture.checker.clone();
     assert_eq!(
         violated_property(other.write_requested(NodeId(1), &persist(2, None, vec![earlier]))),
@@ -395,7 +289,7 @@ fn checker_detects_commit_of_command_never_submitted() {
 }
 
 /// Returns a cluster in which operation 7, a write, is durable on a majority but not yet committed.
-fn written() -> (Fixture, KvCommand) {
+fn cluster_with_uncommitted_write() -> (Fixture, KvCommand) {
     let mut fixture = Fixture::new();
     fixture.elect();
     let command = command();
@@ -409,10 +303,10 @@ fn written() -> (Fixture, KvCommand) {
 
 #[test]
 fn checker_requires_reads_to_reflect_completed_writes() {
-    let (mut fixture, command) = written();
+    let (mut fixture, command) = cluster_with_uncommitted_write();
     fixture.commit(1, 1).unwrap();
     fixture.checker.write_returned(7, &command.encode(), LogPosition::new(1, 1), &KvReply::Stored.encode()).unwrap();
-    let query = KvQuery::Get { key: value("k") };
+    let query = KvQuery::Get { key: Bytes::from("k") };
     fixture.checker.invoked(8, None);
     let stale = KvReply::Value(None).encode();
     assert_eq!(
@@ -425,15 +319,15 @@ fn checker_requires_reads_to_reflect_completed_writes() {
         Some(Property::Linearizability)
     );
     fixture.checker.invoked(10, None);
-    fixture.checker.read_returned(10, &query, Index(1), &KvReply::Value(Some(value("v"))).encode()).unwrap();
+    fixture.checker.read_returned(10, &query, Index(1), &KvReply::Value(Some(Bytes::from("v"))).encode()).unwrap();
 }
 
 #[test]
 fn checker_requires_local_read_to_match_applied_state() {
-    let (mut fixture, _) = written();
-    let query = KvQuery::Get { key: value("k") };
+    let (mut fixture, _) = cluster_with_uncommitted_write();
+    let query = KvQuery::Get { key: Bytes::from("k") };
     let old = KvReply::Value(None).encode();
-    let new = KvReply::Value(Some(value("v"))).encode();
+    let new = KvReply::Value(Some(Bytes::from("v"))).encode();
     let reads = |checker: &mut Checker, index, reply: &[u8]| {
         violated_property(checker.local_read(NodeId(1), &query, Index(index), reply))
     };
@@ -463,10 +357,14 @@ fn checker_requires_local_read_to_match_applied_state() {
 }
 
 /// Returns a checker with tight resource bounds, and the status of n1 with n2 as its follower.
-fn bounded() -> (Checker, Status) {
+fn checker_with_tight_bounds() -> (Checker, Status) {
     let mut options = Options::new(NodeId(1), Configuration::first(3));
-    (options.window_messages, options.window_bytes, options.append_bytes_max) = (2, 1_000, 100);
-    (options.uncommitted_bytes_max, options.snapshot_entries, options.keep_entries) = (500, 10, 3);
+    options.window_messages = 2;
+    options.window_bytes = 1_000;
+    options.append_bytes_max = 100;
+    options.uncommitted_bytes_max = 500;
+    options.snapshot_entries = 10;
+    options.keep_entries = 3;
     let mut checker = Checker::new(Configuration::first(3), false).with_bounds(&options);
     let recovered = Recovered { epoch: Epoch(1), ..Recovered::default() };
     checker.booted(NodeId(1), &recovered).unwrap();
@@ -487,7 +385,7 @@ fn bounded() -> (Checker, Status) {
 }
 
 fn check_status(change: impl FnOnce(&mut Status)) -> Option<Property> {
-    let (mut checker, mut status) = bounded();
+    let (mut checker, mut status) = checker_with_tight_bounds();
     change(&mut status);
     violated_property(checker.status(NodeId(1), &status, false))
 }
@@ -497,7 +395,9 @@ fn checker_enforces_limits_on_in_flight_messages_and_reads() {
     let in_flight = |messages, bytes, mode| {
         check_status(|status| {
             let peer = &mut status.peers[0];
-            (peer.in_flight_messages, peer.in_flight_bytes, peer.mode) = (messages, bytes, mode);
+            peer.in_flight_messages = messages;
+            peer.in_flight_bytes = bytes;
+            peer.mode = mode;
         })
     };
     assert_eq!(in_flight(2, 1_100, ProgressMode::Replicate), None);
@@ -511,10 +411,12 @@ fn checker_enforces_limits_on_in_flight_messages_and_reads() {
 #[test]
 fn checker_limits_uncommitted_bytes_unless_inherited_from_earlier_leader() {
     let leads = |first: u64, then: u64| {
-        let (mut checker, mut status) = bounded();
+        let (mut checker, mut status) = checker_with_tight_bounds();
         checker.write_requested(NodeId(1), &persist(1, None, vec![entry(Digest(0), 1, 1, None)])).unwrap();
         let largest = entry(Digest(0), 1, 1, None).cost_bytes();
-        (status.role, status.hard_state, status.last) = (Role::Leader, hard(1, 1), LogPosition::new(1, 1));
+        status.role = Role::Leader;
+        status.hard_state = voted_in_term(1, 1);
+        status.last = LogPosition::new(1, 1);
         status.uncommitted_bytes = first + largest;
         checker.status(NodeId(1), &status, false).unwrap();
         status.uncommitted_bytes = then + largest;
@@ -525,17 +427,21 @@ fn checker_limits_uncommitted_bytes_unless_inherited_from_earlier_leader() {
     assert_eq!(leads(900, 800), None);
     assert_eq!(leads(900, 901), Some(Property::Bounds));
     assert_eq!(
-        check_status(|status| (status.role, status.uncommitted_bytes) = (Role::Leader, 1)),
+        check_status(|status| {
+            status.role = Role::Leader;
+            status.uncommitted_bytes = 1;
+        }),
         Some(Property::Bounds),
         "a fully committed log should have no uncommitted bytes"
     );
 }
 
 /// Returns a cluster whose leader n1 has applied twelve entries, with a snapshot due after ten.
-fn applied_twelve() -> (Checker, Status) {
-    let (_, mut status) = bounded();
+fn leader_with_snapshot_due() -> (Checker, Status) {
+    let (_, mut status) = checker_with_tight_bounds();
     let mut options = Options::new(NodeId(1), Configuration::first(3));
-    (options.snapshot_entries, options.keep_entries) = (10, 3);
+    options.snapshot_entries = 10;
+    options.keep_entries = 3;
     let mut fixture = Fixture::new();
     fixture.checker = fixture.checker.with_bounds(&options);
     fixture.elect();
@@ -550,16 +456,21 @@ fn applied_twelve() -> (Checker, Status) {
     }
     fixture.commit(1, 12).unwrap();
     fixture.checker.event(NodeId(1), &event(1, EventKind::Applied { index: Index(12) })).unwrap();
-    (status.role, status.hard_state, status.last) = (Role::Leader, hard(1, 1), LogPosition::new(12, 1));
-    (status.durable, status.commit, status.applied) = (Index(12), Index(12), Index(12));
+    status.role = Role::Leader;
+    status.hard_state = voted_in_term(1, 1);
+    status.last = LogPosition::new(12, 1);
+    status.durable = Index(12);
+    status.commit = Index(12);
+    status.applied = Index(12);
     let peer = &mut status.peers[0];
-    (peer.match_index, peer.next_index) = (Index(12), Index(13));
+    peer.match_index = Index(12);
+    peer.next_index = Index(13);
     (fixture.checker, status)
 }
 
 #[test]
 fn checker_requires_growing_log_to_be_snapshotted_and_compacted() {
-    let (checker, status) = applied_twelve();
+    let (checker, status) = leader_with_snapshot_due();
     let check = |checker: &Checker, status: &Status| violated_property(checker.clone().status(NodeId(1), status, true));
     assert_eq!(check(&checker, &status), Some(Property::Bounds), "a snapshot is overdue");
     let sends = |mode| {
@@ -577,85 +488,15 @@ fn checker_requires_growing_log_to_be_snapshotted_and_compacted() {
     taking.snapshot_taken(NodeId(1), &request, status.digest).unwrap();
     taking.status(NodeId(1), &status, true).unwrap();
     taking.event(NodeId(1), &event(1, EventKind::SnapshotTaken { last, size_bytes: 1_000 })).unwrap();
-    let keeps = |lacks, log_bytes, silent_ticks| {
+    let keeps = |match_index, log_bytes, silent_ticks| {
         let mut status = Status { snapshot: last.index, log_bytes, ..status.clone() };
         let peer = &mut status.peers[0];
-        (peer.match_index, peer.silent_ticks) = (Index(lacks), silent_ticks);
+        peer.match_index = Index(match_index);
+        peer.silent_ticks = silent_ticks;
         check(&taking, &status)
     };
     assert_eq!(keeps(3, 900, 0), None, "a responsive follower needs the entries");
     assert_eq!(keeps(12, 900, 0), Some(Property::Bounds), "no follower needs the entries");
     assert_eq!(keeps(3, 900, 15), Some(Property::Bounds), "only an unresponsive follower needs the entries");
     assert_eq!(keeps(3, 5_000, 0), Some(Property::Bounds), "the entries are larger than the snapshot");
-}
-
-/// Checks linearizability by brute force, trying every order of the operations.
-fn some_order_explains(left: &mut Vec<KeyOperation>, value: Option<&Bytes>) -> bool {
-    if left.iter().all(|operation| operation.returned.is_none()) {
-        return true;
-    }
-    let first_return = left.iter().filter_map(|operation| operation.returned).min().unwrap_or(u64::MAX);
-    (0..left.len()).any(|at| {
-        if left[at].invoked > first_return {
-            return false;
-        }
-        let operation = left.remove(at);
-        let number =
-            value.map_or(Some(0), |value| str::from_utf8(value).ok().and_then(|text| text.parse::<i64>().ok()));
-        let found = value.cloned();
-        let after = match &operation.effect {
-            KeyEffect::Get(read) => (*read == found).then_some(found),
-            KeyEffect::Set(new) => Some(Some(new.clone())),
-            KeyEffect::Delete(existed) => existed.is_none_or(|existed| existed == found.is_some()).then_some(None),
-            KeyEffect::Cas { expected, new, swapped } => {
-                let swaps = *expected == found;
-                swapped.is_none_or(|actual| actual == swaps).then(|| if swaps { Some(new.clone()) } else { found })
-            }
-            KeyEffect::Incr { delta, sum } => {
-                let expected_sum = number.map(|number| number + delta);
-                let after = expected_sum.map_or(found, |expected_sum| Some(Bytes::from(expected_sum.to_string())));
-                sum.is_none_or(|actual| actual == expected_sum).then_some(after)
-            }
-        };
-        let explained = after.is_some_and(|after| some_order_explains(left, after.as_ref()));
-        left.insert(at, operation);
-        explained
-    })
-}
-
-#[test]
-fn linearizability_search_agrees_with_brute_force() {
-    let mut rng = Rng::new(11);
-    let mut found = [0, 0];
-    for _ in 0..30_000 {
-        let mut history: Vec<KeyOperation> = Vec::new();
-        for _ in 0..=rng.below(6) {
-            let invoked = rng.below(12);
-            let returned = rng.chance(2, 3).then(|| invoked + rng.below(8));
-            let mut text = || ["a", "b", "c", "1", "3"].map(value)[rng.below(5) as usize].clone();
-            let first = text();
-            let second = text();
-            let has_result = returned.is_some();
-            let effect = match rng.below(8) {
-                0..=1 if has_result => KeyEffect::Get(rng.chance(4, 5).then_some(first)),
-                0..=3 => KeyEffect::Set(first),
-                4 => KeyEffect::Delete(has_result.then(|| rng.chance(1, 2))),
-                5..=6 => {
-                    let expected = rng.chance(2, 3).then_some(first);
-                    KeyEffect::Cas { expected, new: second, swapped: has_result.then(|| rng.chance(1, 2)) }
-                }
-                _ => {
-                    let sum = has_result.then(|| rng.chance(2, 3).then(|| rng.below(5).cast_signed()));
-                    KeyEffect::Incr { delta: 1 + rng.below(2).cast_signed(), sum }
-                }
-            };
-            history.push(KeyOperation { invoked, returned, effect });
-        }
-        let expected = some_order_explains(&mut history.clone(), None);
-        found[usize::from(expected)] += 1;
-        let result = search(&history, STEPS);
-        assert_ne!(result, SearchResult::Undecided);
-        assert_eq!(result == SearchResult::Linearizable, expected, "{history:?}");
-    }
-    assert!(found.iter().all(|count| *count > 5_000), "{found:?}");
 }

@@ -8,9 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use super::cluster_model::ClusterModel;
-use super::log_model::LogModel;
-use super::{CheckResult, Property, broken};
+use super::cluster::{ClusterModel, LogModel};
+use crate::check::{CheckResult, Property, broken};
 use crate::raft::{Configuration, Entry, Index, LogPosition, NodeId, Status, Term};
 
 /// All configurations that any node ever wrote.
@@ -49,7 +48,7 @@ pub(super) fn is_quorum(configuration: &Configuration, nodes: &[NodeId]) -> bool
 
 impl ClusterModel {
     fn log_has(&self, log: &LogModel, index: Index, term: Term) -> bool {
-        match log.at(index) {
+        match log.get(index) {
             Some((entry_term, _)) => entry_term == term,
             None => {
                 index < log.base().position.index
@@ -60,16 +59,16 @@ impl ClusterModel {
 
     /// Returns the configuration that is in effect in `log` at `index`.
     pub(super) fn members_at(&self, log: &LogModel, index: Index) -> &Configuration {
-        let known = self.configurations.written.range(..=(index, Term(u64::MAX))).rev();
-        let mut in_log = known.filter(|((at, term), _)| self.log_has(log, *at, *term));
+        let written = self.configurations.written.range(..=(index, Term(u64::MAX))).rev();
+        let mut in_log = written.filter(|((entry_index, term), _)| self.log_has(log, *entry_index, *term));
         in_log.next().map_or(&self.configurations.first, |(_, configuration)| configuration)
     }
 
     /// Returns the newest committed configuration.
     pub(super) fn committed_members(&self) -> &Configuration {
-        let known = self.configurations.written.iter().rev();
-        let mut committed = known.filter(|((at, term), _)| {
-            self.committed_at(*at).is_some_and(|(committed_term, _)| committed_term == *term)
+        let written = self.configurations.written.iter().rev();
+        let mut committed = written.filter(|((entry_index, term), _)| {
+            self.committed_at(*entry_index).is_some_and(|(committed_term, _)| committed_term == *term)
         });
         committed.next().map_or(&self.configurations.first, |(_, configuration)| configuration)
     }
@@ -81,10 +80,10 @@ impl ClusterModel {
         std::iter::once(committed).chain(later)
     }
 
-    /// Returns whether an entry stored on `holders` is safe from loss. A majority of the next
-    /// configuration is enough if a joint configuration is committed and a leader has written its
-    /// successor.
-    pub(super) fn keeps_committed(&self, holders: &[NodeId]) -> bool {
+    /// Returns whether an entry stored on `holders` is safe from loss, which normally takes a
+    /// quorum of the committed configuration. If that configuration is joint and a leader has
+    /// already appended the final one, a majority of the new voters is enough.
+    pub(super) fn is_safe_on(&self, holders: &[NodeId]) -> bool {
         let committed = self.committed_members();
         is_quorum(committed, holders)
             || self
@@ -103,7 +102,7 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
         let violation = |reason: &str| {
             broken(Property::Members, || format!("{id} writes `{next}` at {index}@{term} after `{before}`: {reason}"))
         };
-        if before.index() > cluster.frontier() {
+        if before.index() > cluster.commit_index() {
             return violation("that one is not committed");
         }
         if !cluster.commits.contains_key(&term) {
@@ -123,8 +122,9 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
             return violation("a voter is a learner too");
         }
         let earlier = cluster.configurations.written.range(..(index, Term::ZERO));
-        let in_this_log =
-            earlier.filter(|((at, term), _)| cluster.log_has(log, *at, *term)).map(|(_, earlier)| earlier);
+        let in_this_log = earlier
+            .filter(|((entry_index, term), _)| cluster.log_has(log, *entry_index, *term))
+            .map(|(_, earlier)| earlier);
         let in_this_log: Vec<_> = in_this_log.chain([&cluster.configurations.first]).collect();
         let was_removed =
             |node: &NodeId| !before.is_member(*node) && in_this_log.iter().any(|earlier| earlier.is_member(*node));
@@ -139,7 +139,8 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
 pub(super) fn check_active(cluster: &ClusterModel, id: NodeId, status: &Status) -> CheckResult {
     let node = cluster.node(id);
     let newest = cluster.members_at(&node.log, status.last.index);
-    // A joining node receives the log from the start, but the initial membership is not in the log.
+    // A joining node may not know any configuration yet, because the cluster's initial membership
+    // is not stored in the log.
     let is_joining = status.configuration == Configuration::unknown() && newest.is_first();
     if node.installing.is_some() || is_joining || status.configuration == *newest {
         return Ok(());
@@ -160,12 +161,44 @@ pub(super) fn check_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, fo
     })
 }
 
-/// Checks that a node really has been removed from the cluster. Called when the node or one of its
-/// peers believes so.
+/// Checks that a node is no longer in the committed configuration. Called whenever the node or one
+/// of its peers reports the node as removed.
 pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     let members = cluster.committed_members();
     if id < members.next_id() && !members.is_member(id) {
         return Ok(());
     }
     broken(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
+}
+
+/// Checks that, in a cluster of mixed releases, the log contains no entry that a member cannot
+/// read.
+///
+/// A member does not need to be able to read the entry that removes it.
+///
+/// `log_versions` holds the newest entry version supported
+/// by each node that runs an older release.
+pub(super) fn check_entry_versions(
+    cluster: &ClusterModel,
+    log_versions: &BTreeMap<NodeId, u16>,
+    id: NodeId,
+    entries: &[Entry],
+) -> CheckResult {
+    if log_versions.is_empty() {
+        return Ok(());
+    }
+    for entry in entries.iter().filter(|entry| entry.version() > 1) {
+        let members = cluster.members_at(&cluster.node(id).log, entry.index).after_joint();
+        let cannot_read = |node: &NodeId| log_versions.get(node).is_some_and(|supported| *supported < entry.version());
+        if let Some(node) = members.members().into_iter().find(cannot_read) {
+            return broken(Property::Versions, || {
+                let position = entry.position();
+                let version = entry.version();
+                format!(
+                    "{id} writes entry {position}, which requires version {version}, but {node} does not support it"
+                )
+            });
+        }
+    }
+    Ok(())
 }

@@ -1,3 +1,5 @@
+//! Checks the commands that state machines apply, and the snapshots that they produce.
+//!
 //! State Machine Safety: no two nodes apply different entries at the same index (paper §5.4.3,
 //! Figure 3).
 //!
@@ -5,24 +7,13 @@
 //! three points: on commit, by comparing hash chains; on apply, by requiring each command once and
 //! in order; and after apply, by comparing state machine digests.
 
-use super::cluster_model::ClusterModel;
-use super::{CheckResult, Property, broken};
-use crate::raft::{Digest, Index, NodeId, Term};
-
-/// Checks that `node` commits the same entry at `index` as other nodes did. `known` is the entry
-/// that they committed.
-pub(super) fn committed(node: NodeId, index: Index, entry: (Term, Digest), known: (Term, Digest)) -> CheckResult {
-    if entry == known {
-        return Ok(());
-    }
-    broken(Property::StateMachineSafety, || {
-        format!("{node} commits {index}@{} where {index}@{} is committed", entry.0, known.0)
-    })
-}
+use super::cluster::ClusterModel;
+use crate::check::{CheckResult, Property, broken};
+use crate::raft::{Digest, Index, LogPosition, NodeId};
 
 /// Checks that `command` is committed at `index`, and that no command was skipped since `before`,
 /// the index of the node's previous command.
-pub(super) fn applied(
+pub(super) fn check_applied(
     cluster: &ClusterModel,
     node: NodeId,
     before: Index,
@@ -43,7 +34,7 @@ pub(super) fn applied(
     }
     match committed_command(cluster, index) {
         Some(known) if known == command => Ok(()),
-        None if is_repeated(cluster, index) => broken(Property::ExactlyOnce, || {
+        None if is_duplicate(cluster, index) => broken(Property::ExactlyOnce, || {
             format!("{node} applies {index}, whose command was already applied or came too late for its session")
         }),
         _ => broken(Property::StateMachineSafety, || {
@@ -54,17 +45,17 @@ pub(super) fn applied(
 
 fn committed_command(cluster: &ClusterModel, index: Index) -> Option<&[u8]> {
     let (term, _) = cluster.committed_at(index)?;
-    cluster.known(index, term)?.command.as_deref()
+    cluster.entry(index, term)?.command.as_deref()
 }
 
-fn is_repeated(cluster: &ClusterModel, index: Index) -> bool {
-    let known = cluster.committed_at(index).and_then(|(term, _)| cluster.known(index, term));
-    known.is_some_and(|known| known.is_repeated)
+fn is_duplicate(cluster: &ClusterModel, index: Index) -> bool {
+    let known = cluster.committed_at(index).and_then(|(term, _)| cluster.entry(index, term));
+    known.is_some_and(|known| known.is_duplicate)
 }
 
 /// Checks that a node's state machine digest after `index` equals the digests that other nodes
 /// reported.
-pub(super) fn digest(cluster: &mut ClusterModel, node: NodeId, index: Index, digest: Digest) -> CheckResult {
+pub(super) fn check_digest(cluster: &mut ClusterModel, node: NodeId, index: Index, digest: Digest) -> CheckResult {
     let slot = index.0 as usize;
     if cluster.digests.len() <= slot {
         cluster.digests.resize(slot + 1, None);
@@ -76,4 +67,30 @@ pub(super) fn digest(cluster: &mut ClusterModel, node: NodeId, index: Index, dig
     broken(Property::StateMachineSafety, || {
         format!("after {index} the state machine of {node} has digest {digest}, another node had {known}")
     })
+}
+
+/// Checks that a snapshot contains exactly the committed entries up to its last index (paper §7,
+/// Figure 13).
+///
+/// The check runs when a snapshot is taken, when it is written to disk, and when a node starts from
+/// it.
+pub(super) fn check_snapshot(
+    cluster: &mut ClusterModel,
+    node: NodeId,
+    last: LogPosition,
+    chain: Digest,
+    digest: Digest,
+) -> CheckResult {
+    if cluster.committed_at(last.index) != Some((last.term, chain)) {
+        return broken(Property::Snapshots, || {
+            format!("{node} has a snapshot at {last}, which is not the committed entry")
+        });
+    }
+    let known = cluster.digests.get(last.index.0 as usize).copied().flatten();
+    match known {
+        Some(known) if known != digest => broken(Property::Snapshots, || {
+            format!("{node} has a snapshot at {last} with digest {digest}, but the state machine had {known}")
+        }),
+        _ => Ok(()),
+    }
 }

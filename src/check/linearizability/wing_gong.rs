@@ -7,8 +7,9 @@
 //! unknown outcomes last. It prunes choices that cannot help, memoizes visited states, and gives up
 //! after a step limit.
 //!
-//! No index, term or node reported by the cluster is trusted. Multi-key operations are not
-//! supported, so LIST is only checked by the `linearizable` module.
+//! The search does not rely on any index, term or node reported by the cluster. It cannot handle
+//! multi-key operations, so LIST is only checked in simulations, by
+//! [`Checker`](crate::check::Checker).
 
 use std::collections::BTreeSet;
 
@@ -47,7 +48,7 @@ pub struct KeyOperation {
     /// The time at which the operation returned, or `None` if its outcome is unknown and it may
     /// take effect at any later time.
     pub returned: Option<u64>,
-    /// The operation and its result.
+    /// The operation's arguments and result.
     pub effect: KeyEffect,
 }
 
@@ -56,8 +57,8 @@ pub struct KeyOperation {
 pub enum SearchResult {
     /// Some order of the operations explains all results.
     Linearizable,
-    /// No order explains all results. Holds the operations that could not be added to the longest
-    /// valid order found.
+    /// The operations are not linearizable. Holds the operations at which the most successful
+    /// attempt to order them got stuck.
     Impossible(Vec<KeyOperation>),
     /// The search reached its step limit.
     Undecided,
@@ -68,7 +69,7 @@ type Value = Option<Bytes>;
 
 /// Returns the key's value after the operation, or `None` if the operation's result is impossible
 /// for `value`.
-fn step(value: Option<&Bytes>, effect: &KeyEffect) -> Option<Value> {
+fn apply_effect(value: Option<&Bytes>, effect: &KeyEffect) -> Option<Value> {
     match effect {
         KeyEffect::Get(found) => (found.as_ref() == value).then(|| value.cloned()),
         KeyEffect::Set(new) => Some(Some(new.clone())),
@@ -104,12 +105,12 @@ fn is_number(value: &Bytes) -> bool {
     str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
 }
 
-/// A bit set of the operations that have been placed in the order.
+/// A bit set of the operations that the search has linearized so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Placed(Vec<u64>);
+struct OperationSet(Vec<u64>);
 
-impl Placed {
-    fn of(operations: usize) -> Self {
+impl OperationSet {
+    fn new(operations: usize) -> Self {
         Self(vec![0; operations.div_ceil(64)])
     }
 
@@ -117,14 +118,14 @@ impl Placed {
         self.0[operation / 64] ^= 1 << (operation % 64);
     }
 
-    fn has(&self, operation: usize) -> bool {
+    fn contains(&self, operation: usize) -> bool {
         self.0[operation / 64] & (1 << (operation % 64)) != 0
     }
 
     /// Returns the bit set without its leading all-one words and trailing all-zero words. This
     /// keeps the memoized states of long histories small.
-    fn key(&self, low: usize) -> Self {
-        let rest = self.0.get(low / 64..).unwrap_or_default();
+    fn trimmed(&self, first_unplaced: usize) -> Self {
+        let rest = self.0.get(first_unplaced / 64..).unwrap_or_default();
         let used = rest.iter().rposition(|word| *word != 0).map_or(0, |last| last + 1);
         Self(rest.get(..used).unwrap_or_default().to_vec())
     }
@@ -132,14 +133,14 @@ impl Placed {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OperationRef {
-    Certain(usize),
+    Completed(usize),
     Unknown(usize),
 }
 
 /// A candidate for the next operation, and the key's value after it.
 #[derive(Clone, Debug)]
 struct Choice {
-    place: OperationRef,
+    operation: OperationRef,
     after: Value,
 }
 
@@ -150,22 +151,24 @@ struct Frame {
     choices: std::vec::IntoIter<Choice>,
 }
 
-/// A memoized search state: the first unplaced operation, the placed operations after it, the
-/// placed operations with unknown outcomes, and the key's value.
-type State = (usize, Placed, Placed, Value);
+/// A search state, remembered so that it is explored only once. The first three fields identify the
+/// operations linearized so far: the length of the fully linearized prefix, the completed
+/// operations after that prefix, and the operations with unknown outcomes. The last field is the
+/// key's value.
+type State = (usize, OperationSet, OperationSet, Value);
 
 struct Search {
     /// The operations with a known result, in invocation order.
-    certain: Vec<KeyOperation>,
+    completed: Vec<KeyOperation>,
     /// The operations with an unknown outcome, in invocation order.
     unknown: Vec<KeyOperation>,
     /// For each operation in `unknown`, whether it writes a value that is never read or compared
     /// against. Such writes are interchangeable.
     unobserved: Vec<bool>,
-    placed: Placed,
-    placed_unknown: Placed,
-    /// The position in `certain` of the first operation that is not yet placed in the order.
-    low: usize,
+    placed: OperationSet,
+    placed_unknown: OperationSet,
+    /// The position of the first completed operation that has not been linearized yet.
+    first_unplaced: usize,
     remaining: usize,
     value: Value,
     visited: BTreeSet<State>,
@@ -183,7 +186,7 @@ impl Search {
                 KeyEffect::Set(_) | KeyEffect::Delete(_) | KeyEffect::Incr { .. } => None,
             })
             .collect();
-        let (certain, unknown): (Vec<_>, Vec<_>) =
+        let (completed, unknown): (Vec<_>, Vec<_>) =
             operations.into_iter().partition(|operation| operation.returned.is_some());
         let unobserved = unknown.iter().map(|operation| match &operation.effect {
             KeyEffect::Set(value) => !observed.contains(value) && !is_number(value),
@@ -191,47 +194,48 @@ impl Search {
         });
         Self {
             unobserved: unobserved.collect(),
-            placed: Placed::of(certain.len()),
-            placed_unknown: Placed::of(unknown.len()),
-            low: 0,
-            remaining: certain.len(),
+            placed: OperationSet::new(completed.len()),
+            placed_unknown: OperationSet::new(unknown.len()),
+            first_unplaced: 0,
+            remaining: completed.len(),
             value: None,
             visited: BTreeSet::new(),
-            certain,
+            completed,
             unknown,
         }
     }
 
-    /// Returns the completed operations that may be placed next, and the earliest return time of
-    /// any unplaced operation.
+    /// Returns the completed operations that may be linearized next. Also returns the earliest
+    /// return time among the remaining operations, since nothing invoked after that time can come
+    /// next.
     fn candidates(&self) -> (Vec<usize>, u64) {
         let mut first_return = u64::MAX;
         let mut open = Vec::new();
-        for (at, operation) in self.certain.iter().enumerate().skip(self.low) {
+        for (position, operation) in self.completed.iter().enumerate().skip(self.first_unplaced) {
             if operation.invoked > first_return {
                 break;
             }
-            if !self.placed.has(at) {
+            if !self.placed.contains(position) {
                 first_return = first_return.min(operation.returned.unwrap_or(u64::MAX));
-                open.push(at);
+                open.push(position);
             }
         }
-        open.retain(|at| self.certain[*at].invoked <= first_return);
-        open.sort_by_key(|at| self.certain[*at].returned);
+        open.retain(|position| self.completed[*position].invoked <= first_return);
+        open.sort_by_key(|position| self.completed[*position].returned);
         (open, first_return)
     }
 
-    /// Returns the useful choices for the next operation. A read whose result matches the current
-    /// value is placed immediately. An operation with an unknown outcome is deferred if it would
-    /// change nothing, or if its effect would be overwritten before any read.
+    /// Returns the operations that are worth trying next in the linearization. If a read matches
+    /// the current value, that read is the only choice. An operation with an unknown outcome is
+    /// deferred if it would change nothing, or if its effect would be overwritten before any read.
     fn choices(&self, entered_by: Option<OperationRef>) -> Vec<Choice> {
         let (candidates, first_return) = self.candidates();
         let follows_unknown = matches!(entered_by, Some(OperationRef::Unknown(_)));
         let mut choices = Vec::new();
-        for at in candidates {
-            let effect = &self.certain[at].effect;
-            let Some(after) = step(self.value.as_ref(), effect) else { continue };
-            let choice = Choice { place: OperationRef::Certain(at), after };
+        for position in candidates {
+            let effect = &self.completed[position].effect;
+            let Some(after) = apply_effect(self.value.as_ref(), effect) else { continue };
+            let choice = Choice { operation: OperationRef::Completed(position), after };
             if is_read_only(effect) {
                 return vec![choice];
             }
@@ -240,57 +244,62 @@ impl Search {
             }
         }
         let mut tried_unobserved = false;
-        for (at, operation) in self.unknown.iter().enumerate() {
+        for (position, operation) in self.unknown.iter().enumerate() {
             if operation.invoked > first_return {
                 break;
             }
             let is_blind_write = matches!(operation.effect, KeyEffect::Set(_) | KeyEffect::Delete(_));
-            if self.placed_unknown.has(at)
+            if self.placed_unknown.contains(position)
                 || (follows_unknown && is_blind_write)
-                || (self.unobserved[at] && tried_unobserved)
+                || (self.unobserved[position] && tried_unobserved)
             {
                 continue;
             }
-            let after = step(self.value.as_ref(), &operation.effect);
+            let after = apply_effect(self.value.as_ref(), &operation.effect);
             if let Some(after) = after.filter(|after| *after != self.value) {
-                tried_unobserved |= self.unobserved[at];
-                choices.push(Choice { place: OperationRef::Unknown(at), after });
+                tried_unobserved |= self.unobserved[position];
+                choices.push(Choice { operation: OperationRef::Unknown(position), after });
             }
         }
         choices
     }
 
-    /// Places an operation, and returns the key's previous value. Returns `None` and undoes the
-    /// step if the resulting state was already visited.
-    fn take(&mut self, choice: Choice) -> Option<Value> {
-        self.toggle(choice.place);
+    /// Appends an operation to the linearization, and returns the key's previous value. Returns
+    /// `None` and undoes the step if the resulting state was already visited.
+    fn place(&mut self, choice: Choice) -> Option<Value> {
+        self.toggle(choice.operation);
         let before = std::mem::replace(&mut self.value, choice.after);
-        let state = (self.low, self.placed.key(self.low), self.placed_unknown.clone(), self.value.clone());
+        let state = (
+            self.first_unplaced,
+            self.placed.trimmed(self.first_unplaced),
+            self.placed_unknown.clone(),
+            self.value.clone(),
+        );
         if self.visited.insert(state) {
             return Some(before);
         }
-        self.undo(choice.place, before);
+        self.undo(choice.operation, before);
         None
     }
 
-    fn undo(&mut self, place: OperationRef, before: Value) {
-        self.toggle(place);
+    fn undo(&mut self, operation: OperationRef, before: Value) {
+        self.toggle(operation);
         self.value = before;
     }
 
-    fn toggle(&mut self, place: OperationRef) {
-        match place {
-            OperationRef::Unknown(at) => self.placed_unknown.toggle(at),
-            OperationRef::Certain(at) => {
-                self.placed.toggle(at);
-                if self.placed.has(at) {
+    fn toggle(&mut self, operation: OperationRef) {
+        match operation {
+            OperationRef::Unknown(position) => self.placed_unknown.toggle(position),
+            OperationRef::Completed(position) => {
+                self.placed.toggle(position);
+                if self.placed.contains(position) {
                     self.remaining -= 1;
-                    while self.low < self.certain.len() && self.placed.has(self.low) {
-                        self.low += 1;
+                    while self.first_unplaced < self.completed.len() && self.placed.contains(self.first_unplaced) {
+                        self.first_unplaced += 1;
                     }
                 } else {
                     self.remaining += 1;
-                    self.low = self.low.min(at);
+                    self.first_unplaced = self.first_unplaced.min(position);
                 }
             }
         }
@@ -310,19 +319,19 @@ pub fn search(operations: &[KeyOperation], steps_max: usize) -> SearchResult {
         }
         let Some(frame) = path.last_mut() else { return SearchResult::Impossible(farthest.1) };
         if let Some(choice) = frame.choices.next() {
-            let place = choice.place;
-            if let Some(before) = search.take(choice) {
-                let choices = search.choices(Some(place)).into_iter();
-                path.push(Frame { entered_by: Some((place, before)), choices });
+            let operation = choice.operation;
+            if let Some(before) = search.place(choice) {
+                let choices = search.choices(Some(operation)).into_iter();
+                path.push(Frame { entered_by: Some((operation, before)), choices });
             }
             continue;
         }
         if search.remaining < farthest.0 {
-            let stuck = search.candidates().0.into_iter().map(|at| search.certain[at].clone());
+            let stuck = search.candidates().0.into_iter().map(|position| search.completed[position].clone());
             farthest = (search.remaining, stuck.collect());
         }
-        if let Some((place, before)) = path.pop().and_then(|frame| frame.entered_by) {
-            search.undo(place, before);
+        if let Some((operation, before)) = path.pop().and_then(|frame| frame.entered_by) {
+            search.undo(operation, before);
         }
     }
     SearchResult::Undecided
