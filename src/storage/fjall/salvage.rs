@@ -259,7 +259,7 @@ fn replace_by_prefix(from: &Path, to: &Path, length: u64) -> Result<(), StorageE
 /// fjall fails on unexpected file names with the same errors as on corruption, so these are handled
 /// before it opens the database. Known junk files are deleted. Any other name that would make fjall
 /// fail stops the node with an error that names the file.
-pub(super) fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
+fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
     let is_number = |name: &str| name.parse::<u64>().is_ok();
     let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
     remove_strays_in(database, |name, is_file| {
