@@ -3,7 +3,6 @@
 //! Creating a node requires an explicit setting such as [`ServerBuilder::bootstrap`]. Non-loopback
 //! addresses require TLS and tokens by default.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,24 +10,15 @@ use std::time::Duration;
 
 use super::client::{CLIENT_TIMEOUT, ticks};
 use super::{Client, NodeError, ServerHandle};
-use crate::machine::{DefaultMachine, StateMachine};
-use crate::model::Pace;
-use crate::node::driver::MachineFactory;
+use crate::machine::StateMachine;
 use crate::raft::NodeId;
-use crate::server::Timing;
 use crate::server::host::rescue::{self, RestoreOptions};
-use crate::server::host::{self, Ended, Host, HostSpec, StorageFactory, TlsFiles};
+use crate::server::host::{self, Ended, Host};
+use crate::server::{NodeConfig, TlsFiles};
 use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::address::{self, Purpose};
 use crate::transport::in_process::ShortcutNet;
 use crate::transport::tcp::handshake::VERSIONS;
-
-/// The default number of applied entries between snapshots.
-const SNAPSHOT_ENTRIES: u64 = 50_000;
-
-/// After a snapshot, the log keeps `snapshot_entries / KEEP_ENTRIES_DIVISOR` entries, so that
-/// slightly lagging followers can still catch up from the log.
-const KEEP_ENTRIES_DIVISOR: u64 = 10;
 
 /// A single cluster node that communicates over TCP and stores its log on disk.
 ///
@@ -66,30 +56,13 @@ impl Server {
     /// An ID, a data directory, and either peers or addresses to join are required.
     pub fn builder() -> ServerBuilder {
         ServerBuilder {
+            config: NodeConfig::default(),
             id: None,
-            cluster: "cluster".to_owned(),
-            peers: BTreeMap::new(),
             listen: None,
-            control: "127.0.0.1:0".to_owned(),
             data_dir: None,
-            machine: Arc::new(|| Box::new(DefaultMachine::default())),
-            bootstrap: false,
-            chaos: false,
-            insecure: false,
-            token_file: None,
-            tls: None,
-            snapshot_entries: SNAPSHOT_ENTRIES,
             client_timeout: CLIENT_TIMEOUT,
-            lease_reads: false,
-            join: Vec::new(),
-            bootstrap_once: false,
-            advertise_control: None,
             election_timeout: None,
             heartbeat: None,
-            wire_version: VERSIONS.1,
-            storage: None,
-            #[cfg(feature = "metrics")]
-            metrics: None,
         }
     }
 
@@ -150,30 +123,14 @@ impl Server {
 #[derive(Clone)]
 #[must_use = "the builder does nothing until you call `start` or `serve`"]
 pub struct ServerBuilder {
+    config: NodeConfig,
+    // `build` validates the remaining fields and copies them into `config`.
     id: Option<u64>,
-    cluster: String,
-    peers: BTreeMap<NodeId, String>,
     listen: Option<String>,
-    control: String,
     data_dir: Option<PathBuf>,
-    machine: MachineFactory,
-    bootstrap: bool,
-    chaos: bool,
-    insecure: bool,
-    token_file: Option<PathBuf>,
-    tls: Option<TlsFiles>,
-    snapshot_entries: u64,
     client_timeout: Duration,
-    lease_reads: bool,
-    join: Vec<String>,
-    bootstrap_once: bool,
-    advertise_control: Option<String>,
     election_timeout: Option<Duration>,
     heartbeat: Option<Duration>,
-    wire_version: u16,
-    storage: Option<StorageFactory>,
-    #[cfg(feature = "metrics")]
-    metrics: Option<String>,
 }
 
 impl ServerBuilder {
@@ -187,7 +144,7 @@ impl ServerBuilder {
     ///
     /// The list must be the same on all nodes. It is required unless [`join`](Self::join) is set.
     pub fn peers<A: Into<String>>(mut self, peers: impl IntoIterator<Item = (u64, A)>) -> Self {
-        self.peers = peers.into_iter().map(|(id, address)| (NodeId(id), address.into())).collect();
+        self.config.peers = peers.into_iter().map(|(id, address)| (NodeId(id), address.into())).collect();
         self
     }
 
@@ -201,7 +158,7 @@ impl ServerBuilder {
     ///
     /// `new` creates an empty instance. The default is the key-value store.
     pub fn machine<M: StateMachine>(mut self, new: impl Fn() -> M + Send + Sync + 'static) -> Self {
-        self.machine = Arc::new(move || Box::new(new()));
+        self.config.machine = Arc::new(move || Box::new(new()));
         self
     }
 
@@ -210,7 +167,7 @@ impl ServerBuilder {
     /// Enable this for the first start only. A node that has lost its disk has also lost its votes,
     /// so it must not rejoin under its old ID.
     pub fn bootstrap(mut self, bootstrap: bool) -> Self {
-        self.bootstrap = bootstrap;
+        self.config.bootstrap = bootstrap;
         self
     }
 
@@ -224,13 +181,13 @@ impl ServerBuilder {
     /// Sets the listen address (`host:port`) for clients and consoles. The default is a free local
     /// port.
     pub fn control(mut self, address: impl Into<String>) -> Self {
-        self.control = address.into();
+        self.config.control = address.into();
         self
     }
 
     /// Sets the cluster name, which must be the same on all nodes. The default is `cluster`.
     pub fn cluster(mut self, name: impl Into<String>) -> Self {
-        self.cluster = name.into();
+        self.config.cluster = name.into();
         self
     }
 
@@ -239,35 +196,36 @@ impl ServerBuilder {
     /// The arguments are PEM files with the cluster's CA certificate, this node's certificate and
     /// its private key. `raft-tui certs` creates them for development.
     pub fn tls(mut self, ca: impl Into<PathBuf>, cert: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
-        self.tls = Some(TlsFiles { ca: ca.into(), cert: cert.into(), key: key.into() });
+        self.config.tls = Some(TlsFiles { ca: ca.into(), cert: cert.into(), key: key.into() });
         self
     }
 
     /// Requires clients and consoles to authenticate with a token from `file`. Create the file with
     /// `raft-tui token`.
     pub fn token_file(mut self, file: impl Into<PathBuf>) -> Self {
-        self.token_file = Some(file.into());
+        self.config.token_file = Some(file.into());
         self
     }
 
     /// Allows listening on non-loopback addresses without TLS or tokens. Anyone who can reach the
     /// ports then has full access.
     pub fn insecure(mut self, insecure: bool) -> Self {
-        self.insecure = insecure;
+        self.config.insecure = insecure;
         self
     }
 
     /// Allows consoles with a `chaos` token to inject faults, such as crashes and partitions. A
     /// cluster that was bootstrapped without this setting never allows them.
     pub fn chaos(mut self, chaos: bool) -> Self {
-        self.chaos = chaos;
+        self.config.chaos = chaos;
+        self.config.enable_chaos = chaos;
         self
     }
 
     /// Sets the number of applied entries after which the node takes a snapshot and compacts its
     /// log. The default is 50,000.
     pub fn snapshot_entries(mut self, entries: u64) -> Self {
-        self.snapshot_entries = entries;
+        self.config.snapshot_entries = entries;
         self
     }
 
@@ -276,7 +234,7 @@ impl ServerBuilder {
     ///
     /// This relies on bounded clock drift. Use the same setting on all nodes.
     pub fn lease_reads(mut self, allowed: bool) -> Self {
-        self.lease_reads = allowed;
+        self.config.timing.lease_reads = allowed;
         self
     }
 
@@ -291,7 +249,7 @@ impl ServerBuilder {
     /// for [`ClusterAdmin::add_voter`](crate::ClusterAdmin::add_voter). Later starts may repeat
     /// this setting.
     pub fn join<A: Into<String>>(mut self, addresses: impl IntoIterator<Item = A>) -> Self {
-        self.join = addresses.into_iter().map(Into::into).collect();
+        self.config.join = addresses.into_iter().map(Into::into).collect();
         self
     }
 
@@ -304,13 +262,13 @@ impl ServerBuilder {
     /// member is reachable, they create a second, empty cluster. If `peers` lists only one node,
     /// that node alone is such a majority.
     pub fn bootstrap_once(mut self, once: bool) -> Self {
-        self.bootstrap_once = once;
+        self.config.bootstrap_once = once;
         self
     }
 
     /// Sets the control address to advertise to clients, for use behind port forwarding.
     pub fn advertise_control(mut self, address: impl Into<String>) -> Self {
-        self.advertise_control = Some(address.into());
+        self.config.advertise_control = Some(address.into());
         self
     }
 
@@ -329,14 +287,14 @@ impl ServerBuilder {
 
     /// Limits the peer protocol version, so that a rolling upgrade can be rolled back.
     pub fn wire_version(mut self, version: u16) -> Self {
-        self.wire_version = version;
+        self.config.wire_version = version;
         self
     }
 
     /// Serves `/metrics`, `/livez` and `/readyz` on this address (`host:port`).
     #[cfg(feature = "metrics")]
     pub fn metrics(mut self, address: impl Into<String>) -> Self {
-        self.metrics = Some(address.into());
+        self.config.metrics = Some(address.into());
         self
     }
 
@@ -348,7 +306,7 @@ impl ServerBuilder {
         mut self,
         open: impl Fn(&Identity) -> Result<S, StorageError> + Send + Sync + 'static,
     ) -> Self {
-        self.storage = Some(Arc::new(move |identity| Ok(Box::new(open(identity)?))));
+        self.config.storage = Some(Arc::new(move |identity| Ok(Box::new(open(identity)?))));
         self
     }
 
@@ -356,7 +314,7 @@ impl ServerBuilder {
     /// consists of the [`peers`](Self::peers). Restore the same file on every peer, then start them
     /// all. The directory must be missing or empty. This call blocks on disk I/O.
     pub fn restore(&self, backup: impl AsRef<Path>) -> Result<(), NodeError> {
-        let HostSpec { data_dir, id, peers, cluster, storage, .. } = self.clone().spec()?;
+        let NodeConfig { data_dir, id, peers, cluster, storage, .. } = self.build()?;
         if storage.is_some() || peers.is_empty() {
             return Err(NodeError::Settings("restore() needs peers() and the built-in store".to_owned()));
         }
@@ -365,67 +323,49 @@ impl ServerBuilder {
         Ok(())
     }
 
-    fn spec(self) -> Result<HostSpec, NodeError> {
+    /// Validates the settings and returns the node's configuration.
+    fn build(&self) -> Result<NodeConfig, NodeError> {
         let missing = |method: &str| NodeError::Settings(format!("{method}() is missing: a server needs it"));
+        let NodeConfig { peers, join, control, advertise_control, .. } = &self.config;
         let id = NodeId(self.id.ok_or_else(|| missing("id"))?);
-        let has_joined = self.data_dir.as_deref().is_some_and(host::has_joined);
-        if !self.join.is_empty() && (self.bootstrap || !self.peers.is_empty()) {
+        if !join.is_empty() && (self.config.bootstrap || !peers.is_empty()) {
             return Err(NodeError::Settings("join() cannot be combined with peers() or bootstrap()".to_owned()));
         }
-        if !(VERSIONS.0..=VERSIONS.1).contains(&self.wire_version) {
+        if !(VERSIONS.0..=VERSIONS.1).contains(&self.config.wire_version) {
             return Err(NodeError::Settings(format!("wire_version() must be from {} to {}", VERSIONS.0, VERSIONS.1)));
         }
-        let [timeout_us, heartbeat_us] = [self.election_timeout, self.heartbeat]
-            .map(|time| Some(u64::try_from(time?.as_micros()).unwrap_or(u64::MAX)));
-        let timing = Timing::PROCESS
-            .with(timeout_us, heartbeat_us)
-            .map_err(|message| NodeError::Settings(super::error::flags_to_methods(&message)))?;
-        if self.peers.is_empty() && self.listen.is_none() && (has_joined || !self.join.is_empty()) {
-            return Err(missing("listen"));
+        let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
+        let timing = self
+            .config
+            .timing
+            .with(self.election_timeout.map(micros), self.heartbeat.map(micros))
+            .map_err(NodeError::Settings)?;
+        if peers.is_empty() {
+            if join.is_empty() && !self.data_dir.as_deref().is_some_and(host::has_joined) {
+                return Err(missing("peers"));
+            }
+            if self.listen.is_none() {
+                return Err(missing("listen"));
+            }
         }
-        if self.peers.is_empty() && self.join.is_empty() && !has_joined {
-            return Err(missing("peers"));
-        }
-        let listen = self.listen.or_else(|| self.peers.get(&id).cloned()).unwrap_or_default();
-        if id.0 == 0 || self.peers.contains_key(&NodeId(0)) {
+        let listen = self.listen.as_ref().or_else(|| peers.get(&id)).cloned().unwrap_or_default();
+        if id.0 == 0 || peers.contains_key(&NodeId(0)) {
             return Err(NodeError::Settings("0 is not a valid node id: ids start at 1".to_owned()));
         }
-        if self.snapshot_entries == 0 {
+        if self.config.snapshot_entries == 0 {
             return Err(NodeError::Settings("snapshot_entries() must be at least 1".to_owned()));
         }
-        for address in
-            self.peers.values().chain([&listen, &self.control]).chain(&self.join).chain(&self.advertise_control)
-        {
+        for address in peers.values().chain([&listen, control]).chain(join).chain(advertise_control) {
             address::check(address, Purpose::Listen).map_err(|error| NodeError::Settings(error.to_string()))?;
         }
-        Ok(HostSpec {
+        Ok(NodeConfig {
             id,
-            cluster: self.cluster,
-            peers: self.peers,
-            join: self.join,
-            bootstrap_once: self.bootstrap_once,
-            advertise_control: self.advertise_control,
-            storage: self.storage,
             listen,
-            control: self.control,
-            data_dir: self.data_dir.ok_or_else(|| missing("data_dir"))?,
-            pace: Pace::REAL,
-            link_delay_us: 0,
-            timing: Timing { lease_reads: self.lease_reads, ..timing },
+            data_dir: self.data_dir.clone().ok_or_else(|| missing("data_dir"))?,
+            timing,
             seed: u64::from_le_bytes(crate::util::random::bytes()),
-            snapshot_entries: self.snapshot_entries,
-            keep_entries: self.snapshot_entries / KEEP_ENTRIES_DIVISOR,
             client_timeout_ticks: ticks(self.client_timeout),
-            machine: self.machine,
-            bootstrap: self.bootstrap,
-            chaos: self.chaos,
-            enable_chaos: self.chaos,
-            cluster_id: None,
-            token_file: self.token_file,
-            tls: self.tls,
-            insecure: self.insecure,
-            trace: None,
-            wire_version: self.wire_version,
+            ..self.config.clone()
         })
     }
 
@@ -435,17 +375,17 @@ impl ServerBuilder {
     /// Tokio runtime.
     pub async fn start(self) -> Result<Server, NodeError> {
         let net = Arc::new(ShortcutNet::default());
-        let host = host::start_on(Arc::clone(&net) as _, self.clone().spec()?).await?;
+        let host = host::start_on(Arc::clone(&net) as _, self.build()?).await?;
         #[cfg(feature = "metrics")]
-        let (host, monitoring) = host.monitored(self.metrics.as_deref()).await?;
-        if let Some(name) = self.advertise_control {
+        let (host, monitoring) = host.with_monitoring().await?;
+        if let Some(name) = self.config.advertise_control {
             net.alias(name, host.control_address());
         }
         let mut client = Client::builder([host.control_address().to_string()]).client_timeout(self.client_timeout);
-        if let Some(file) = self.token_file {
+        if let Some(file) = self.config.token_file {
             client = client.token_file(file);
         }
-        if let Some(files) = self.tls {
+        if let Some(files) = self.config.tls {
             client = client.tls_ca(files.ca);
         }
         let handle = ServerHandle::new(host.reports(), net, client);

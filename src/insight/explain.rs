@@ -364,9 +364,9 @@ impl Evidence<'_> {
         // Whoever attaches cannot start processes on other machines, nor let them go on.
         let is_own = self.view.session.hosting != Hosting::Attached;
         let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
-        let mark_window_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
+        let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
         match hold {
-            Hold::Halted if self.view.faults.iter().any(mark_window_full) => Some(Operation::Heal),
+            Hold::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
             Hold::Down | Hold::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
             Hold::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),
             Hold::Cut { .. } | Hold::Link { .. } => Some(Operation::Heal),

@@ -1,9 +1,9 @@
 //! One node as a server: its store, its peer connections and its control port.
 
+mod config;
 pub mod control;
 pub mod host;
 #[cfg(test)]
 mod tests;
-mod timing;
 
-pub use timing::Timing;
+pub use config::{NodeConfig, StorageFactory, Timing, TlsFiles};

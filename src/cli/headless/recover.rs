@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::super::Exit;
-use super::super::node::{CLUSTER, cluster_name};
+use super::super::node::{DEFAULT_CLUSTER_NAME, cluster_name};
 use super::ownership::OwnerChange;
 use super::snapshot::tell_start;
 use crate::cli::errors::{NotAllowed, UsageError};
@@ -106,7 +106,7 @@ pub fn run(
 
 fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     writeln!(out, "{id} is the only member of a new cluster in {}; the old directory is kept", to.display())?;
-    let name = name.or_else(|| rescue::has_cluster_name(to, CLUSTER).then_some(CLUSTER));
+    let name = name.or_else(|| rescue::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
     tell_start(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
     Ok(Exit::Fine)

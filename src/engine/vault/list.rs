@@ -275,6 +275,6 @@ impl Cluster {
             .error
             .as_ref()
             .is_some_and(|error| matches!(error.failure, ConnectFailure::NoAnswer | ConnectFailure::Reported(_)));
-        list.failures = if has_failed && state.mark_active() { list.failures.saturating_add(1) } else { 0 };
+        list.failures = if has_failed && state.is_active() { list.failures.saturating_add(1) } else { 0 };
     }
 }

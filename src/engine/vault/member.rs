@@ -52,7 +52,7 @@ impl Member {
             self.rate_limited_at = (leader.status == StatusCode::TOO_MANY_REQUESTS).then(Instant::now);
             // An HTTP load balancer may have passed the two calls to different members.
             state.leader = leader.json().unwrap_or_default();
-            if state.leader["is_self"] != state.mark_active()
+            if state.leader["is_self"] != state.is_active()
                 && let Some(fields) = state.leader.as_object_mut()
             {
                 fields.remove("raft_applied_index");
@@ -94,7 +94,7 @@ impl Member {
         let support = |state: &OwnState| {
             unsealed().filter(|(_, other)| other.health.cluster_id == state.health.cluster_id).count()
         };
-        if let Some((place, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.mark_active())) {
+        if let Some((place, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
             // A load balancer may pass a call to a member that has just been sealed.
             for _ in 0..RECONNECTS {
                 cluster.read_list(&mut members[place].channel, state).await;
@@ -108,7 +108,7 @@ impl Member {
             }
             let mut list = lock(&cluster.list);
             list.cluster_id.clone_from(&state.health.cluster_id);
-            let active = list.leader.clone().or_else(|| state.mark_active().then(|| members[place].address.clone()));
+            let active = list.leader.clone().or_else(|| state.is_active().then(|| members[place].address.clone()));
             lock(&cluster.active).extend(active.map(|id| (list.cluster_id.clone(), (id, Instant::now()))));
         }
     }
@@ -162,7 +162,7 @@ impl Member {
         let mut reading = match (&own_id, active, &list.leader) {
             (Some(id), ..) => state.reading(id, named, confirmed),
             (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
-            (None, Some(id), _) if state.mark_active() => state.reading(&id, None, None),
+            (None, Some(id), _) if state.is_active() => state.reading(&id, None, None),
             // This standby cannot be identified, but the list that it forwards is the active member's own report.
             (None, _, Some(id)) => SourceReading {
                 position: Some(RaftPosition {
@@ -213,12 +213,12 @@ impl Member {
             return Ok(reply.complete(state.reading(&self.address, None, None)));
         }
         let lacks_active = self.confirmed_active(&state).is_none();
-        let may_list = state.mark_active() || (!state.health.sealed && lacks_active);
-        if may_list && cluster.is_list_due(state.mark_active() && lacks_active) {
+        let may_list = state.is_active() || (!state.health.sealed && lacks_active);
+        if may_list && cluster.is_list_due(state.is_active() && lacks_active) {
             cluster.read_list(&mut self.channel, &state).await;
         }
         let list = lock(&cluster.list).clone();
-        let problem = list.active_problem().filter(|_| state.mark_active());
+        let problem = list.active_problem().filter(|_| state.is_active());
         let mut reading = if list.members.is_empty() {
             if list.error.as_ref().is_some_and(|error| error.is_lasting) {
                 state.check_index()?;
@@ -229,7 +229,7 @@ impl Member {
             let header = reply.headers.get("x-vault-raft-node-id").and_then(|id| id.to_str().ok()).map(str::to_owned);
             self.read_listed(&state, header.or(list.member_at(&self.address).await), list).await?
         };
-        if let Some(id) = reading.member.clone().filter(|_| state.mark_active()) {
+        if let Some(id) = reading.member.clone().filter(|_| state.is_active()) {
             lock(&cluster.identified).insert(self.address.clone(), id.clone());
             lock(&cluster.active).insert(cluster_id.cloned(), (id, Instant::now()));
         }

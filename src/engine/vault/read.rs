@@ -42,7 +42,7 @@ fn authority(url: &Value) -> Option<String> {
 }
 
 impl OwnState {
-    pub(super) const fn mark_active(&self) -> bool {
+    pub(super) const fn is_active(&self) -> bool {
         !self.health.sealed && !self.health.standby
     }
 
@@ -102,7 +102,7 @@ impl OwnState {
         let health = &self.health;
         // A standby that is cut off keeps naming the last active member, so the name alone is not evidence.
         let leader = match health.ha_connection_healthy {
-            _ if self.mark_active() => Some(id.to_owned()),
+            _ if self.is_active() => Some(id.to_owned()),
             _ if health.sealed => None,
             Some(true) => named.or(confirmed),
             Some(false) => None,
@@ -123,8 +123,8 @@ impl OwnState {
                 leader,
                 reports_leader,
                 commit: applied,
-                has_lease: self.mark_active(),
-                ..RaftPosition::of(if self.mark_active() { Role::Leader } else { Role::Follower })
+                has_lease: self.is_active(),
+                ..RaftPosition::of(if self.is_active() { Role::Leader } else { Role::Follower })
             }),
             ..self.identity(id)
         }

@@ -5,16 +5,13 @@
 //! and detects a store that was wiped or swapped.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use crate::raft::{Configuration, NodeId};
+use crate::server::StorageFactory;
 use crate::storage::preloaded::Preloaded;
 use crate::storage::side_records::WithSideRecords;
-use crate::storage::{Identity, Storage, StorageError};
+use crate::storage::{Identity, StorageError};
 use crate::util::{codec, durable};
-
-/// Opens or creates the store of a node.
-pub type StorageFactory = Arc<dyn Fn(&Identity) -> Result<Box<dyn Storage>, StorageError> + Send + Sync>;
 
 /// The name of the file that identifies an external store. The suffix is the format version.
 pub(super) const FILE: &str = "external-store-1";

@@ -8,12 +8,11 @@
 //! is set.
 
 mod address_book;
-mod bootstrap_once;
+mod bootstrap;
 mod command_budget;
+mod error;
 mod external_store;
-mod joining;
 mod lease_promise;
-mod log_tail;
 #[cfg(feature = "metrics")]
 mod monitoring;
 mod preflight;
@@ -21,7 +20,6 @@ pub mod rescue;
 pub(crate) mod service;
 mod space;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,34 +28,33 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::Timing;
 use super::control::audit::{Audit, AuditWriter};
 use super::control::live_tokens::{LiveTokens, TokenFileWatcher};
 use super::control::port::{ControlServer, EventBus, ServerSpec, TlsAcceptor};
 use super::control::tokens::{TokenError, Tokens};
+use super::{NodeConfig, Timing};
 use crate::machine::CommandSet;
 use crate::model::policy::ChaosKeys;
-use crate::model::{ClusterEventKind, Pace, RunState};
-use crate::node::driver::{self, MachineFactory, Observed, Stop};
+use crate::model::{ClusterEventKind, RunState};
+use crate::node::driver::{self, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
-use crate::node::tracer::TraceSink;
-use crate::raft::{Configuration, NodeId, Options, Remembered, VERSION};
+use crate::raft::{Options, Remembered};
 use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
 use crate::storage::known::KnownStores;
 use crate::storage::preloaded::Preloaded;
-use crate::storage::{Identity, Storage, StorageError};
+use crate::storage::{Identity, Storage};
 use crate::transport::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
 use crate::transport::cluster_id;
 use crate::transport::faults::Rules;
-use crate::transport::net::{Net, Tcp, bind_advice};
+use crate::transport::net::{Net, Tcp};
 use crate::transport::renewal::Renewal;
-use crate::transport::tcp::{self, Peers, TcpError, TcpSpec};
+use crate::transport::tcp::{self, Peers, TcpSpec};
 use crate::transport::timer::Timer;
-use crate::transport::tls::{Tls, TlsError};
+use crate::transport::tls::Tls;
 use address_book::AddressBook;
 use command_budget::CommandBudget;
-pub use external_store::StorageFactory;
+pub use error::HostError;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
 pub use monitoring::Monitoring;
@@ -80,198 +77,7 @@ const HALT_GRACE: Duration = Duration::from_millis(400);
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The capacity of the queue of events from the node's driver.
-const OBSERVED_MAX: usize = 8_192;
-
-/// The paths of a node's TLS files.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The certificate of the cluster's CA.
-    pub ca: PathBuf,
-    /// The certificate of this node.
-    pub cert: PathBuf,
-    pub key: PathBuf,
-}
-
-impl TlsFiles {
-    /// Loads the TLS files, and checks that the certificate was issued for `node`.
-    fn load(&self, node: NodeId) -> Result<Arc<Tls>, TlsError> {
-        let tls = Tls::load(&self.ca, &self.cert, &self.key)?;
-        tls.check(node)?;
-        Ok(Arc::new(tls))
-    }
-}
-
-/// The configuration for starting a node.
-#[derive(Clone)]
-pub struct HostSpec {
-    pub id: NodeId,
-    pub cluster: String,
-    /// The peer addresses of all members, including this node. Empty for a node that joins an
-    /// existing cluster.
-    pub peers: BTreeMap<NodeId, String>,
-    /// The peer addresses of some nodes of the cluster to join.
-    pub join: Vec<String>,
-    /// The `host:port` on which the node listens for peers.
-    pub listen: String,
-    /// The `host:port` on which the node listens for consoles.
-    pub control: String,
-    pub data_dir: PathBuf,
-    /// The speed of cluster time relative to real time.
-    pub pace: Pace,
-    /// An artificial delay added to each peer message, in microseconds of cluster time.
-    pub link_delay_us: u64,
-    /// The election timeout and heartbeat interval.
-    pub timing: Timing,
-    /// The seed for the node's random number generators.
-    pub seed: u64,
-    /// The number of applied entries between snapshots.
-    pub snapshot_entries: u64,
-    /// The number of entries that stay in the log although a snapshot covers them.
-    pub keep_entries: u64,
-    /// The timeout for client requests, in ticks of 10 ms of cluster time.
-    pub client_timeout_ticks: u64,
-    /// Creates the replicated state machine.
-    pub machine: MachineFactory,
-    /// Whether to create a new node if the data directory is empty.
-    pub bootstrap: bool,
-    /// Like `bootstrap`, but fails if a member remembers this node. A node that is not listed in
-    /// `peers` joins the cluster through them instead.
-    pub bootstrap_once: bool,
-    /// The control address that consoles should use, if it differs from the one that is bound.
-    pub advertise_control: Option<String>,
-    /// A custom store to use instead of the built-in one.
-    pub storage: Option<StorageFactory>,
-    /// Whether a newly created cluster allows fault injection. This cannot be changed later.
-    pub chaos: bool,
-    /// Whether this process allows fault injection.
-    pub enable_chaos: bool,
-    /// An explicit cluster ID. By default, the ID is derived from the cluster's name and members.
-    pub cluster_id: Option<u128>,
-    pub token_file: Option<PathBuf>,
-    pub tls: Option<TlsFiles>,
-    /// Whether other machines may connect without authentication and encryption.
-    pub insecure: bool,
-    /// The destination of the node's trace, if tracing is enabled.
-    pub trace: Option<TraceSink>,
-    /// The newest peer protocol version that the node may use.
-    pub wire_version: u16,
-}
-
-impl HostSpec {
-    /// Resolves `bootstrap_once` into either bootstrapping or joining.
-    fn resolved(mut self) -> Self {
-        if self.bootstrap_once && self.peers.contains_key(&self.id) {
-            self.bootstrap = true;
-        } else if self.bootstrap_once {
-            self.join.extend(std::mem::take(&mut self.peers).into_values());
-        }
-        self
-    }
-
-    fn options(&self, configuration: Configuration) -> Options {
-        let options = Options {
-            // The other members may run an older release.
-            reads: self.wire_version.min(VERSION),
-            log_version: 1,
-            snapshot_entries: self.snapshot_entries,
-            keep_entries: self.keep_entries,
-            ..Options::new(self.id, configuration)
-        };
-        self.timing.applied_to(options)
-    }
-}
-
-/// An error that prevents a node from starting.
-#[derive(Debug, thiserror::Error)]
-pub enum HostError {
-    /// The membership or address settings are invalid.
-    #[error("{0}")]
-    Members(String),
-    /// Other machines could connect without authentication or encryption.
-    #[error(
-        "{address} can be reached from other machines, but {missing}: pass --tls-ca, --tls-cert, \
-         --tls-key and --token-file, or listen on 127.0.0.1 (--insecure-i-know allows anyone to connect)"
-    )]
-    Exposed {
-        /// The listen address that other machines can reach.
-        address: String,
-        missing: &'static str,
-    },
-    /// The data directory cannot be used.
-    #[error("{path} {why}")]
-    DataDir {
-        path: PathBuf,
-        /// A description of the problem and how to fix it.
-        why: String,
-    },
-    /// The data directory is empty, and bootstrapping was not requested.
-    #[error(
-        "{path} contains no node data: pass --bootstrap to create a new node there. If this node was a \
-         member before, its data is lost and it must not rejoin under its old id"
-    )]
-    NotBootstrapped { path: PathBuf },
-    /// The data directory is empty, but the cluster has run before.
-    #[error(
-        "{path} is empty, but {by} shows that this cluster was founded before. If the data of {node} is lost, start this node \
-             with a new id and run `member replace`; otherwise check --data-dir and --peers"
-    )]
-    DataLost { path: PathBuf, node: NodeId, by: NodeId },
-    /// No node of the cluster to join could be reached.
-    #[error("cannot reach any node to join: {why}; check that --join, or else --peers, names a running member")]
-    JoinUnreachable {
-        /// The error from each attempt.
-        why: String,
-    },
-    /// The data directory belongs to a different cluster.
-    #[error("{path} does not belong to cluster {name}: check --cluster and --data-dir; nothing was changed")]
-    OtherCluster {
-        path: PathBuf,
-        /// The name of the requested cluster.
-        name: String,
-    },
-    /// Fault injection was requested, but the cluster was bootstrapped without it.
-    #[error("the cluster in {path} was bootstrapped without --chaos, which cannot be changed: omit --chaos")]
-    NoChaos { path: PathBuf },
-    /// The token file is unreadable or invalid.
-    #[error(transparent)]
-    Tokens(#[from] TokenError),
-    /// The TLS files are unreadable or invalid.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// The peer transport could not be started.
-    #[error(transparent)]
-    Peers(#[from] TcpError),
-    /// A listen address could not be bound.
-    #[error("listening on {address}: {source}; {} with {flag}", bind_advice(.source))]
-    Listen {
-        address: String,
-        /// The command-line flag that sets the address.
-        flag: &'static str,
-        #[source]
-        source: std::io::Error,
-    },
-    /// The audit log cannot be written.
-    #[error("opening the audit log in {path}: {source}")]
-    Audit {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
-    /// The node halted during startup.
-    #[error("{why}")]
-    Halted {
-        /// A description of the cause and how to fix it.
-        why: String,
-        /// The category of the failure.
-        reason: HaltReason,
-    },
-}
-
-impl From<StorageError> for HostError {
-    fn from(error: StorageError) -> Self {
-        Self::Halted { why: error.to_string(), reason: HaltReason::of(&error) }
-    }
-}
+const EVENT_QUEUE_CAPACITY: usize = 8_192;
 
 /// A running node.
 pub struct Host {
@@ -283,7 +89,7 @@ pub struct Host {
     crashes: mpsc::Receiver<()>,
     observed: mpsc::Receiver<Observed>,
     files: SideFiles,
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the port for monitoring is opened later"))]
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only the monitoring port reads it"))]
     monitoring: MonitoringConfig,
 }
 
@@ -296,8 +102,9 @@ struct SideFiles {
 }
 
 /// The credentials and settings that the monitoring port needs.
-#[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the port for monitoring is opened later"))]
+#[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the monitoring port reads it"))]
 struct MonitoringConfig {
+    address: Option<String>,
     /// The name of the cluster, which labels the metrics.
     cluster: String,
     tls: Option<Arc<Tls>>,
@@ -306,37 +113,42 @@ struct MonitoringConfig {
 
 /// Starts a node, and returns once its store is open and both ports are listening. Must be called
 /// within a Tokio runtime.
-pub async fn start(spec: HostSpec) -> Result<Host, HostError> {
-    start_on(Arc::new(Tcp), spec).await
+pub async fn start(config: NodeConfig) -> Result<Host, HostError> {
+    start_on(Arc::new(Tcp), config).await
 }
 
 /// Like [`start`], but uses the given network instead of TCP.
-pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostError> {
-    let spec = spec.resolved();
-    preflight::check_members(&spec)?;
-    let insecure = preflight::check_exposure(&spec)?;
-    let tokens = spec.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
-    let tls = spec.tls.as_ref().map(|files| files.load(spec.id)).transpose()?;
-    let (cluster, configuration) = joining::resolve_cluster(&*net, tls.as_deref(), &spec).await?;
-    let keys = ChaosKeys { cluster: cluster_id::allows_faults(cluster), node: spec.enable_chaos };
-    let clean = Rules::new(spec.peers.keys().copied(), spec.link_delay_us);
-    let clock = ClusterClock::new(spec.pace.cluster, spec.pace.real);
-    let renewal = tls.as_ref().map(|tls| Arc::new(Renewal::new(Arc::clone(tls), spec.id)));
-    let (observer, observed) = mpsc::channel(OBSERVED_MAX);
-    let options = spec.options(configuration.clone());
-    let lease = LeasePromise::read(&spec.data_dir, &options, &clock)?;
-    let commands = (spec.machine)().commands();
-    let (node, crashes) = hosted_node(&spec, commands, &clock, Timing::from_options(&options), insecure, renewal);
+pub async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, HostError> {
+    let config = config.resolve_bootstrap_once();
+    preflight::check_members(&config)?;
+    let insecure = preflight::check_exposure(&config)?;
+    let tokens = config.token_file.as_deref().map(Tokens::read).transpose()?.map(LiveTokens::from);
+    let tls = config.tls.as_ref().map(|files| files.load(config.id)).transpose()?;
+    let (cluster, configuration) = bootstrap::resolve_cluster(&*net, tls.as_deref(), &config).await?;
+    let keys = ChaosKeys { cluster: cluster_id::allows_faults(cluster), node: config.enable_chaos };
+    let base_rules = Rules::new(config.peers.keys().copied(), config.link_delay_us);
+    let clock = ClusterClock::new(config.pace.cluster, config.pace.real);
+    let renewal = tls.as_ref().map(|tls| Arc::new(Renewal::new(Arc::clone(tls), config.id)));
+    let (observer, observed) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+    let options = config.raft_options(configuration.clone());
+    let lease = LeasePromise::read(&config.data_dir, &options, &clock)?;
+    let commands = (config.machine)().commands();
+    let (node, crashes) = hosted_node(&config, commands, &clock, Timing::from_options(&options), insecure, renewal);
     let (audit, audit_queue) = Audit::deferred();
-    let token_file = watch_token_file(&spec, tokens.as_ref(), &node, &audit)?;
-    let monitoring = MonitoringConfig { cluster: spec.cluster.clone(), tls: tls.clone(), tokens: tokens.clone() };
+    let token_file = watch_token_file(&config, tokens.as_ref(), &node, &audit)?;
+    let monitoring = MonitoringConfig {
+        address: config.metrics.clone(),
+        cluster: config.cluster.clone(),
+        tls: tls.clone(),
+        tokens: tokens.clone(),
+    };
     let server = ServerSpec {
         node: Arc::clone(&node) as _,
-        id: spec.id,
+        id: config.id,
         cluster,
-        name: spec.cluster.clone(),
+        name: config.cluster.clone(),
         commands,
-        base_rules: clean.clone(),
+        base_rules: base_rules.clone(),
         keys,
         tokens,
         tls_acceptor: tls.clone().map(tls_acceptor),
@@ -344,49 +156,50 @@ pub async fn start_on(net: Arc<dyn Net>, spec: HostSpec) -> Result<Host, HostErr
         audit,
         events: node.events.clone(),
     };
-    let server = ControlServer::start(Arc::clone(&net), spec.control.clone(), server).await;
+    let server = ControlServer::start(Arc::clone(&net), config.control.clone(), server).await;
     let server =
-        server.map_err(|source| HostError::Listen { address: spec.control.clone(), flag: "--control", source })?;
-    let control = spec.advertise_control.clone().unwrap_or_else(|| server.address().to_string());
+        server.map_err(|source| HostError::Listen { address: config.control.clone(), flag: "--control", source })?;
+    let control = config.advertise_control.clone().unwrap_or_else(|| server.address().to_string());
     node.set_control(control.clone());
-    let known = Arc::new(KnownStores::open(&spec.data_dir)?);
-    let addresses = AddressBook::open(&spec.data_dir);
+    let known = Arc::new(KnownStores::open(&config.data_dir)?);
+    let addresses = AddressBook::open(&config.data_dir);
     let peers = tcp::open(TcpSpec {
         net,
         clock,
         cluster,
-        node: spec.id,
-        listen: spec.listen.clone(),
-        peers: spec.peers.clone(),
+        node: config.id,
+        listen: config.listen.clone(),
+        peers: config.peers.clone(),
         previous_addresses: addresses.addresses(),
-        seeds: spec.join.clone(),
+        seeds: config.join.clone(),
         control,
-        seed: spec.seed,
-        rules: clean,
+        seed: config.seed,
+        rules: base_rules,
         tls,
         known: Arc::clone(&known) as _,
-        settings: preflight::common_settings(&spec, &options, commands.name()),
+        settings: preflight::common_settings(&config, &options, commands.name()),
         program: env!("CARGO_PKG_VERSION").to_owned(),
-        version: spec.wire_version,
+        version: config.wire_version,
     })
     .await?;
     node.set_network(Arc::new(peers.clone()));
-    let files = NodeFiles { identity: Identity { cluster, node: spec.id, configuration }, known, lease: lease.clone() };
-    let mut handle = driver::start(driver_spec(&spec, options, files, &node, &peers, observer));
+    let files =
+        NodeFiles { identity: Identity { cluster, node: config.id, configuration }, known, lease: lease.clone() };
+    let mut handle = driver::start(driver_spec(&config, options, files, &node, &peers, observer));
     wait_until_open(&mut handle, &node, &peers).await?;
-    let audit_writer = audit_queue.open(&spec.data_dir);
-    let audit_writer = audit_writer.map_err(|source| HostError::Audit { path: spec.data_dir.clone(), source })?;
-    let files = SideFiles { data_dir: spec.data_dir, addresses, lease, token_file };
+    let audit_writer = audit_queue.open(&config.data_dir);
+    let audit_writer = audit_writer.map_err(|source| HostError::Audit { path: config.data_dir.clone(), source })?;
+    let files = SideFiles { data_dir: config.data_dir, addresses, lease, token_file };
     Ok(Host { node, peers, handle, server, audit_writer, crashes, observed, files, monitoring })
 }
 
 fn watch_token_file(
-    spec: &HostSpec,
+    config: &NodeConfig,
     tokens: Option<&LiveTokens>,
     node: &HostedNode,
     audit: &Audit,
 ) -> Result<Option<TokenFileWatcher>, TokenError> {
-    let Some((tokens, path)) = tokens.zip(spec.token_file.as_ref()) else { return Ok(None) };
+    let Some((tokens, path)) = tokens.zip(config.token_file.as_ref()) else { return Ok(None) };
     node.set_tokens(tokens.clone());
     tokens
         .watch_file(path.clone(), audit.clone())
@@ -396,7 +209,7 @@ fn watch_token_file(
 
 /// Creates the node's service for consoles, and the channel that receives their crash requests.
 fn hosted_node(
-    spec: &HostSpec,
+    config: &NodeConfig,
     commands: &'static dyn CommandSet,
     clock: &ClusterClock,
     timing: Timing,
@@ -405,16 +218,16 @@ fn hosted_node(
 ) -> (Arc<HostedNode>, mpsc::Receiver<()>) {
     let (crash_tx, crashes) = mpsc::channel(1);
     let node = HostedNode::new(HostedNodeSpec {
-        id: spec.id,
+        id: config.id,
         commands,
-        members: spec.peers.iter().map(|(id, address)| (*id, address.clone())).collect(),
+        members: config.peers.iter().map(|(id, address)| (*id, address.clone())).collect(),
         clock: clock.clone(),
         timing,
-        disk: FaultHandle::new(spec.seed ^ spec.id.0),
+        disk: FaultHandle::new(config.seed ^ config.id.0),
         crashes: crash_tx,
         insecure,
         renewal,
-        data_dir: Some(spec.data_dir.clone()),
+        data_dir: Some(config.data_dir.clone()),
     });
     (Arc::new(node), crashes)
 }
@@ -428,7 +241,7 @@ struct NodeFiles {
 
 /// Builds the configuration of the node's driver task.
 fn driver_spec(
-    spec: &HostSpec,
+    config: &NodeConfig,
     options: Options,
     NodeFiles { identity, known, lease }: NodeFiles,
     node: &HostedNode,
@@ -436,23 +249,23 @@ fn driver_spec(
     observer: mpsc::Sender<Observed>,
 ) -> driver::NodeSpec {
     let network = peers.clone();
-    let dir = spec.data_dir.clone();
+    let dir = config.data_dir.clone();
     let faults = node.spec.disk.clone();
-    let listed: Vec<_> = spec.peers.keys().copied().collect();
+    let listed: Vec<_> = config.peers.keys().copied().collect();
     let membership = peers.clone();
     let connected = peers.clone();
-    let wire_version = spec.wire_version;
-    let id = spec.id;
+    let wire_version = config.wire_version;
+    let id = config.id;
     let events = node.events.clone();
     let commands_wanted = node.events.commands_wanted();
     let mut commands = CommandBudget::default();
     let has_met_peers = !known.list().is_empty();
-    let storage = spec.storage.clone();
+    let storage = config.storage.clone();
     driver::NodeSpec {
         options,
         remembered: Remembered { committed: None, lease_ticks: lease.previous_ticks(), has_met_peers },
-        seed: spec.seed,
-        client_timeout_ticks: spec.client_timeout_ticks,
+        seed: config.seed,
+        client_timeout_ticks: config.client_timeout_ticks,
         open: Box::new(move |sleep| {
             let store = match &storage {
                 Some(factory) => external_store::open(factory, &dir, &identity)?,
@@ -475,7 +288,7 @@ fn driver_spec(
             events.open_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
         }),
-        machine: Arc::clone(&spec.machine),
+        machine: Arc::clone(&config.machine),
         clock: node.spec.clock.clone(),
         // Reporting the newest log entries is only useful for demos. Stop once the log is no longer
         // short, so that a production cluster does not pay for it.
@@ -486,7 +299,7 @@ fn driver_spec(
         observer,
         wants_commands: Box::new(move |now_us| commands_wanted() && commands.take(now_us)),
         dropped: Arc::clone(&node.dropped),
-        trace: spec.trace.as_ref().map(|sink| sink.of(spec.id)),
+        trace: config.trace.as_ref().map(|sink| sink.of(config.id)),
         versions: Box::new(move || connected.versions()),
     }
 }
@@ -580,9 +393,9 @@ impl Host {
         node.emit(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.emit_store_notes();
         let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
-        let mut shortening = std::pin::pin!(lease.shorten());
+        let mut lease_shortening = std::pin::pin!(lease.shorten());
         let renewal = node.spec.renewal.clone();
-        let mut watching = std::pin::pin!(async move {
+        let mut certificate_watch = std::pin::pin!(async move {
             match renewal {
                 Some(renewal) => renewal.watch().await,
                 None => std::future::pending().await,
@@ -607,10 +420,10 @@ impl Host {
                         node.forward_event(observation);
                     }
                 },
-                never = &mut watching => match never {},
+                never = &mut certificate_watch => match never {},
                 Ok(()) = report.changed() => node.update_peers(&peers),
                 never = &mut maintenance => match never {},
-                never = &mut shortening => match never {},
+                never = &mut lease_shortening => match never {},
             }
         };
         while let Ok(observation) = observed.try_recv() {
@@ -624,11 +437,11 @@ impl Host {
             handle.stop(Stop::Shutdown);
             let ended = tokio::time::timeout(CLOSE_TIMEOUT, &mut handle.ended).await;
             peers.detach();
-            let late = || Ended::Halted {
+            let timed_out = || Ended::Halted {
                 message: "the disk did not finish its writes in time; they may be lost, as after a crash".into(),
                 reason: HaltReason::Disk,
             };
-            ended.map_or_else(|_| late(), into_ended)
+            ended.map_or_else(|_| timed_out(), into_ended)
         };
         drop(token_file);
         close_services(server, audit_writer, node.events.clone()).await;
@@ -667,7 +480,7 @@ async fn close_services(server: ControlServer, audit_writer: AuditWriter, events
 
 /// Reports why the node halted to peers and consoles, and waits briefly so that they receive it.
 async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
-    let Ended::Halted { message: why, reason: trouble } = ended else { return peers.detach() };
+    let Ended::Halted { message: why, reason } = ended else { return peers.detach() };
     let id = node.spec.id;
     let is_violation = node.violation().is_some_and(|evidence| evidence == *why);
     if is_violation {
@@ -677,10 +490,10 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
     let run_state = RunState::Halted { why: why.clone() };
     node.set_run_state(run_state.clone());
     node.emit(ClusterEventKind::RunState { node: id, run_state });
-    if *trouble != HaltReason::Removed {
+    if *reason != HaltReason::Removed {
         peers.announce_halt(why, is_violation).await;
     }
-    if *trouble == HaltReason::Removed {
+    if *reason == HaltReason::Removed {
         preflight::record_removal(data_dir, why);
     } else {
         // Disconnect from the peers now. A removed node skips this, because it may be a leader

@@ -6,10 +6,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::{fs, io};
 
-use super::{HostError, HostSpec, external_store};
+use super::{HostError, external_store};
 use crate::model::Pace;
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
+use crate::server::NodeConfig;
 use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
@@ -67,9 +68,9 @@ pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration)
 
 /// Returns the settings that all nodes must share in order to elect leaders promptly and reach the
 /// same state.
-pub(super) fn common_settings(spec: &HostSpec, options: &Options, machine: &str) -> Vec<(String, String)> {
+pub(super) fn common_settings(config: &NodeConfig, options: &Options, machine: &str) -> Vec<(String, String)> {
     let ms = |ticks: Ticks| format!("{} ms", ticks * 10);
-    let Pace { cluster, real } = spec.pace;
+    let Pace { cluster, real } = config.pace;
     let pace = if cluster == real { "real".to_owned() } else { format!("{cluster}/{real}") };
     let settings = [
         ("--pace", pace),
@@ -81,18 +82,21 @@ pub(super) fn common_settings(spec: &HostSpec, options: &Options, machine: &str)
     settings.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-pub(super) fn check_members(spec: &HostSpec) -> Result<(), HostError> {
+pub(super) fn check_members(config: &NodeConfig) -> Result<(), HostError> {
     let invalid = |why: String| Err(HostError::Members(why));
-    if !spec.peers.is_empty() && !spec.peers.contains_key(&spec.id) {
+    if !config.peers.is_empty() && !config.peers.contains_key(&config.id) {
         return invalid(format!(
             "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
-            spec.id
+            config.id
         ));
     }
-    if spec.listen == spec.control && !spec.listen.ends_with(":0") {
-        return invalid(format!("peers and consoles cannot both use {}: use another port with --control", spec.listen));
+    if config.listen == config.control && !config.listen.ends_with(":0") {
+        return invalid(format!(
+            "peers and consoles cannot both use {}: use another port with --control",
+            config.listen
+        ));
     }
-    check_member_count(spec.peers.len())
+    check_member_count(config.peers.len())
 }
 
 pub(super) fn check_member_count(count: usize) -> Result<(), HostError> {
@@ -103,17 +107,17 @@ pub(super) fn check_member_count(count: usize) -> Result<(), HostError> {
 }
 
 /// Fails if other machines could connect without authentication or encryption, unless
-/// `spec.insecure` allows that. Returns whether the node is exposed in this way.
-pub(super) fn check_exposure(spec: &HostSpec) -> Result<bool, HostError> {
-    let missing = match (&spec.tls, &spec.token_file) {
+/// `config.insecure` allows that. Returns whether the node is exposed in this way.
+pub(super) fn check_exposure(config: &NodeConfig) -> Result<bool, HostError> {
+    let missing = match (&config.tls, &config.token_file) {
         (None, None) => "has neither encryption nor authentication",
         (None, Some(_)) => "has no encryption",
         (Some(_), None) => "has no authentication",
         (Some(_), Some(_)) => return Ok(false),
     };
-    match [&spec.listen, &spec.control].into_iter().find(|address| !is_loopback(address)) {
+    match [&config.listen, &config.control].into_iter().find(|address| !is_loopback(address)) {
         None => Ok(false),
-        Some(_) if spec.insecure => Ok(true),
+        Some(_) if config.insecure => Ok(true),
         Some(address) => Err(HostError::Exposed { address: address.clone(), missing }),
     }
 }
@@ -151,15 +155,15 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
 
 /// Inspects the data directory without modifying it, and returns the node's cluster ID and initial
 /// membership. The ID is `None` if the node is joining a cluster whose ID it does not know yet.
-pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configuration), HostError> {
-    let path = &spec.data_dir;
+pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Configuration), HostError> {
+    let path = &config.data_dir;
     check_data_dir(path)?;
     if let Ok(why) = fs::read_to_string(path.join(REMOVED)) {
         return Err(HostError::Halted { why: sanitize_str(&why), reason: HaltReason::Removed });
     }
     check_not_halted(path)?;
     let is_external = path.join(external_store::FILE).exists();
-    let is_other_kind = if spec.storage.is_some() { has_node_data(path) } else { is_external };
+    let is_other_kind = if config.storage.is_some() { has_node_data(path) } else { is_external };
     if is_other_kind {
         return Err(dir_error(
             path,
@@ -168,28 +172,28 @@ pub(super) fn resolve_cluster(spec: &HostSpec) -> Result<(Option<u128>, Configur
     }
     if let Some(record) = identity(path) {
         let chaos = cluster_id::allows_faults(record.cluster);
-        if spec.chaos && !chaos {
+        if config.chaos && !chaos {
             return Err(HostError::NoChaos { path: path.clone() });
         }
         // The cluster ID was derived at bootstrap from the name and the members. Only the name is
         // checked here; the store checks the members.
-        if spec.cluster_id.is_none() && !cluster_id::has_name(record.cluster, &spec.cluster) {
-            return Err(HostError::OtherCluster { path: path.clone(), name: spec.cluster.clone() });
+        if config.cluster_id.is_none() && !cluster_id::has_name(record.cluster, &config.cluster) {
+            return Err(HostError::OtherCluster { path: path.clone(), name: config.cluster.clone() });
         }
-        return Ok((Some(spec.cluster_id.unwrap_or(record.cluster)), record.configuration));
+        return Ok((Some(config.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
     check_not_nested(path)?;
     // If the file with the term and vote is unreadable, let the store report the error.
-    let joins = !spec.join.is_empty();
-    if !spec.bootstrap && !joins && holds_nothing(path) {
+    let joins = !config.join.is_empty();
+    if !config.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
     }
     durable::check_directory(path).map_err(|error| cannot_create(path, &error))?;
     if joins {
-        return Ok((spec.cluster_id, Configuration::unknown()));
+        return Ok((config.cluster_id, Configuration::unknown()));
     }
-    let members = Configuration::new(spec.peers.keys().copied());
-    let cluster = spec.cluster_id.unwrap_or_else(|| cluster_id::of(&spec.cluster, &members, spec.chaos));
+    let members = Configuration::new(config.peers.keys().copied());
+    let cluster = config.cluster_id.unwrap_or_else(|| cluster_id::of(&config.cluster, &members, config.chaos));
     Ok((Some(cluster), members))
 }
 
@@ -221,22 +225,23 @@ pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> 
 
 /// Runs the startup checks without changing anything. Ports that are in use are accepted, because
 /// the node may be running.
-pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
-    let spec = &spec.clone().resolved();
-    check_members(spec)?;
-    let insecure = check_exposure(spec)?;
-    spec.token_file.as_deref().map(Tokens::read).transpose()?;
-    if let Some(files) = &spec.tls {
-        files.load(spec.id)?.check_now(spec.id)?;
+pub fn check(config: &NodeConfig) -> Result<(), HostError> {
+    let config = &config.clone().resolve_bootstrap_once();
+    let metrics = config.metrics.as_deref();
+    check_members(config)?;
+    let insecure = check_exposure(config)?;
+    config.token_file.as_deref().map(Tokens::read).transpose()?;
+    if let Some(files) = &config.tls {
+        files.load(config.id)?.check_now(config.id)?;
     }
     if let Some(address) = metrics {
-        check_monitoring(address, insecure, spec.tls.is_some())?;
-        if !address.ends_with(":0") && (address == spec.listen || address == spec.control) {
+        check_monitoring(address, insecure, config.tls.is_some())?;
+        if !address.ends_with(":0") && (address == config.listen || address == config.control) {
             return Err(HostError::Members(format!("{address} is used twice: choose another port with --metrics")));
         }
     }
     for (flag, address) in
-        [("--listen", Some(&*spec.listen)), ("--control", Some(&*spec.control)), ("--metrics", metrics)]
+        [("--listen", Some(&*config.listen)), ("--control", Some(&*config.control)), ("--metrics", metrics)]
     {
         let Some(address) = address else { continue };
         if let Some(source) = TcpListener::bind(address).err().filter(|error| error.kind() != io::ErrorKind::AddrInUse)
@@ -244,15 +249,15 @@ pub fn check(spec: &HostSpec, metrics: Option<&str>) -> Result<(), HostError> {
             return Err(HostError::Listen { address: address.to_owned(), flag, source });
         }
     }
-    let path = &spec.data_dir;
+    let path = &config.data_dir;
     match identity(path) {
-        Some(record) if record.node != spec.id => {
-            Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, spec.id)))
+        Some(record) if record.node != config.id => {
+            Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, config.id)))
         }
         None if path.is_dir() && !holds_nothing(path) && !has_node_data(path) => {
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
         }
-        _ => resolve_cluster(spec).map(drop),
+        _ => resolve_cluster(config).map(drop),
     }
 }
 

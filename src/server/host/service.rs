@@ -12,19 +12,18 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::log_tail::LogTail;
 use super::space::SpaceMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::{
-    ClockRate, ClusterEventKind, LinkMeasurements, LinkState, OwnReport, PeerTraffic, RefusalCode, Refused, RunState,
-    STALLED_US, SentMessage, Surroundings, Traffic, milestones, narrate,
+    ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, OwnReport, PeerTraffic, RefusalCode, Refused,
+    RunState, STALLED_US, SentMessage, Surroundings, Traffic, milestones, narrate,
 };
 use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
 };
 use crate::node::{ClientOutcome, FailureReason, FrozenState};
-use crate::raft::{Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
+use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE};
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
 use crate::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo};
@@ -104,7 +103,7 @@ impl Network for Peers {
     }
 
     fn traffic(&self) -> Traffic {
-        let explain_refused_peer = |peer: PeerView| PeerTraffic {
+        let peer_traffic = |peer: PeerView| PeerTraffic {
             id: peer.id,
             bytes: Some((peer.bytes_in, peer.bytes_out)),
             received: peer.received,
@@ -112,7 +111,7 @@ impl Network for Peers {
         };
         let listener = self.listener();
         Traffic {
-            peers: self.view().into_iter().map(explain_refused_peer).collect(),
+            peers: self.view().into_iter().map(peer_traffic).collect(),
             turned_away: listener.evicted,
             malformed: listener.malformed,
         }
@@ -433,8 +432,9 @@ impl NodeService for HostedNode {
     fn leadership(&self) -> Option<(Precondition, Option<NodeId>)> {
         let report = self.report()?;
         let status = &report.status;
-        let standing = Precondition { epoch: status.epoch, term: status.hard_state.current_term, role: status.role };
-        Some((standing, status.leader))
+        let precondition =
+            Precondition { epoch: status.epoch, term: status.hard_state.current_term, role: status.role };
+        Some((precondition, status.leader))
     }
 
     fn reported_at(&self) -> Option<Instant> {
@@ -500,9 +500,9 @@ impl NodeService for HostedNode {
 
     fn members(&self) -> Vec<Member> {
         let member = |id: NodeId, address: String| {
-            let explain_refused_peer = || self.network.get().and_then(|network| network.control_address(id));
+            let announced = || self.network.get().and_then(|network| network.control_address(id));
             let own = if id == self.spec.id { self.control.get().cloned() } else { None };
-            Member { id, peer_address: address, control_address: own.or_else(explain_refused_peer) }
+            Member { id, peer_address: address, control_address: own.or_else(announced) }
         };
         let listed = |wanted: NodeId| self.spec.members.iter().find(|(id, _)| *id == wanted).map(|(_, at)| at.clone());
         let configuration = self.report().map(|report| report.status.configuration.clone());
@@ -602,7 +602,7 @@ impl NodeService for HostedNode {
         let wanted = DiskRules {
             latency_us: real_us / 2,
             stall: is_stalled.then_some(Stall::UntilHealed),
-            space_bytes: disk.mark_window_full.then_some(0),
+            space_bytes: disk.is_full.then_some(0),
             ..previous.clone()
         };
         if wanted != previous {
@@ -623,5 +623,24 @@ impl NodeService for HostedNode {
     fn crash(&self) {
         // If the channel is full, a crash has already been requested.
         let _ = self.spec.crashes.try_send(());
+    }
+}
+
+/// A cache of log entry descriptions. Consoles poll many times per second, but each entry is
+/// described only once.
+#[derive(Default)]
+struct LogTail(Mutex<Arc<[LogEntry]>>);
+
+impl LogTail {
+    fn describe(&self, entries: &[Entry], commands: &dyn CommandSet) -> Arc<[LogEntry]> {
+        let mut cached = lock(&self.0);
+        if !entries.iter().map(Entry::position).eq(cached.iter().map(|entry| entry.position)) {
+            let describe = |entry: &Entry| {
+                let before = cached.iter().find(|cached| cached.position == entry.position());
+                before.cloned().unwrap_or_else(|| LogEntry::describe(entry, commands))
+            };
+            *cached = entries.iter().map(describe).collect();
+        }
+        Arc::clone(&cached)
     }
 }

@@ -76,8 +76,8 @@ impl ClientSessions {
         };
         let mut numbers = lock(&session.numbers);
         let unanswered = numbers.waiting.iter().next().map_or(numbers.last + 1, |(first, ())| first);
-        let mark_window_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
-        if mark_window_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
+        let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
+        if is_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
             return Place::NotOpen;
         }
         numbers.used_us = now_us;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use raft_tui::cli::config::Config;
+use raft_tui::cli::node::NodeFile;
 use serde_json::Value;
 
 use super::{RELEASES, fixture, run};
@@ -104,10 +104,15 @@ fn node_settings_of_each_release_are_all_read() {
     for release in RELEASES {
         println!("release {release}");
         let text = fs::read_to_string(fixture(&format!("{release}/node.toml"))).expect("the fixture exists");
-        let keys = text.lines().filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase())).count();
-        let settings = format!("{:?}", Config::parse(Path::new("node.toml"), text).expect("it is valid").node);
+        let keys = text
+            .lines()
+            .filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase()))
+            .filter(|line| !line.ends_with("= false"))
+            .count();
+        let settings =
+            format!("{:?}", NodeFile::parse(Path::new("node.toml"), text).expect("the file should parse").values);
         // One more for the table `[peers]`.
-        assert_eq!(settings.matches(": Some(").count(), keys + 1, "{settings}");
+        assert_eq!(settings.matches(": Some(").count() + settings.matches(": true").count(), keys + 1, "{settings}");
     }
 }
 

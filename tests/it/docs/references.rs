@@ -1,9 +1,7 @@
 //! The reference pages that are generated from the program, or compared with it.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
-use raft_tui::cli::config::Config;
 use raft_tui::cli::{definition, help};
 use raft_tui::model::grammar::Grammar;
 
@@ -11,7 +9,6 @@ use super::{files, read, subcommands};
 use crate::support::golden::same_file;
 use crate::support::shell::Shell;
 
-const NODE_TOML: &str = include_str!("../../../docs/node.toml");
 const GENERATED: &str =
     "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --all-features docs::references -->\n";
 /// Flags that many commands share. The page lists them once.
@@ -87,16 +84,4 @@ fn the_short_help_fits_a_screen_and_other_tools_commands_get_a_hint() {
     ] {
         shell.expect(&format!("raft-tui {tried}"), 64, &[&format!("try `raft-tui {hint}")]);
     }
-}
-
-#[test]
-fn the_example_of_a_node_s_settings_has_all_of_them() {
-    let parse = |text: String| Config::parse(Path::new("docs/node.toml"), text).expect("it can be read").node;
-    let as_it_is = parse(NODE_TOML.to_owned());
-    assert!(as_it_is.id.is_some() && as_it_is.peers.is_some(), "{as_it_is:?}");
-    // A comment that is a setting has no space after its mark.
-    let is_setting = |rest: &str| rest.starts_with(|first: char| first.is_ascii_lowercase());
-    let line = |line: &'static str| line.strip_prefix('#').filter(|rest| is_setting(rest)).unwrap_or(line);
-    let all = format!("{:?}", parse(NODE_TOML.lines().map(line).collect::<Vec<_>>().join("\n")));
-    assert!(!all.contains("None"), "a setting is missing: {all}");
 }

@@ -101,8 +101,6 @@ fn lists_may_have_blanks_and_files_a_byte_order_mark() {
     command.env("RAFT_TUI_ENDPOINTS", &list);
     assert_eq!(run(command, b"").0, 0);
     assert!(nodes.runs(1));
-    let peers = raft_tui::cli::config::peers(" 1 = a:1,\n2=b:2 3=c:3 ,").expect("three members");
-    assert_eq!(peers.values().collect::<Vec<_>>(), ["a:1", "b:2", "c:3"]);
 
     let plain = program(&["--plain", "--nodes", "1", "--memory", "--pace", "real"]);
     let (code, said) = run(plain, "\u{feff}wait leader\nsubmit SET a 1\n".as_bytes());

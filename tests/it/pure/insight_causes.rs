@@ -291,7 +291,7 @@ fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 }
 
 fn of_other_engines() -> Vec<Case> {
-    let mark_window_full = Alarm::of_kind(NodeId(1), AlarmKind::NoSpace, "alarm NOSPACE refuses writes".into());
+    let is_full = Alarm::of_kind(NodeId(1), AlarmKind::NoSpace, "alarm NOSPACE refuses writes".into());
     let foreign = Alarm::of_kind(NodeId(9), AlarmKind::OtherCluster { is_member: false }, "another cluster".into());
     let alone = |view: &mut ClusterView| {
         view.nodes.truncate(1);
@@ -300,7 +300,7 @@ fn of_other_engines() -> Vec<Case> {
     };
     vec![
         ("too little is reported", polled(|_| {}), ""),
-        ("the database is full", polled(|view| view.alarms = vec![mark_window_full]), ""),
+        ("the database is full", polled(|view| view.alarms = vec![is_full]), ""),
         ("one member runs, and does not list the others", polled(alone), ""),
         ("no bytes are counted", polled(|_| {}), "n1>n2"),
         ("an endpoint is of another cluster", idle_polled(|view| view.alarms = vec![foreign]), ""),

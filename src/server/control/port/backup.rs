@@ -74,7 +74,7 @@ impl ServerState {
         let mut current = lock(&self.backup);
         if current
             .as_ref()
-            .is_some_and(|(owner, stream)| *owner != session && stream.mark_active() && self.is_connected(*owner))
+            .is_some_and(|(owner, stream)| *owner != session && stream.is_active() && self.is_connected(*owner))
         {
             let why =
                 "another backup of this node is in progress: wait for it to finish, or choose another node with --via";
@@ -123,7 +123,7 @@ impl ServerState {
 
 impl BackupStream {
     /// Returns whether the backup is unfinished and has been read from recently.
-    fn mark_active(&self) -> bool {
+    fn is_active(&self) -> bool {
         lock(&self.read_at).is_some_and(|at| at.elapsed() < IDLE_TIMEOUT)
     }
 

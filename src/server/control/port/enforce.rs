@@ -96,7 +96,7 @@ impl ServerState {
         let inner = self.lock();
         let rules = inner.leases.rules(&clean);
         // Keep holding the lock, so that concurrent changes reach the node in order.
-        let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), mark_window_full: inner.leases.is_disk_full() };
+        let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), is_full: inner.leases.is_disk_full() };
         self.spec.node.set_faults(rules, disk, inner.leases.clock_rate());
         drop(inner);
         self.changed.notify_one();

@@ -126,7 +126,7 @@ pub struct LeasedDisk {
     /// stalls the disk indefinitely.
     pub delay_us: Option<u64>,
     /// Whether the disk has no space left.
-    pub mark_window_full: bool,
+    pub is_full: bool,
 }
 
 /// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.

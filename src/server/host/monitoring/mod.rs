@@ -85,10 +85,10 @@ struct Server {
 }
 
 impl Host {
-    /// Opens the monitoring port if there is an address. If that fails, the node is shut down
+    /// Opens the monitoring port if one is configured. If that fails, the node is shut down
     /// cleanly.
-    pub async fn monitored(self, address: Option<&str>) -> Result<(Self, Option<Monitoring>), HostError> {
-        let Some(address) = address else { return Ok((self, None)) };
+    pub async fn with_monitoring(self) -> Result<(Self, Option<Monitoring>), HostError> {
+        let Some(address) = &self.monitoring.address else { return Ok((self, None)) };
         match self.monitor(address).await {
             Ok(monitoring) => Ok((self, Some(monitoring))),
             Err(error) => {

@@ -1,0 +1,262 @@
+//! `raft-tui node`: one node in one process, for `raft-tui attach` and other consoles.
+//!
+//! The node prints its listen addresses on standard error, and shuts down cleanly within seconds
+//! of a signal.
+
+mod file;
+mod settings;
+
+use std::convert::Infallible;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use serde_json::json;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+
+use super::Exit;
+use super::errors::ConfigError;
+use super::shutdown::LEFTOVERS;
+use super::stdio::{self, Printer};
+use super::supervisor;
+use super::telemetry::{self, Telemetry};
+use super::trace::TraceFile;
+use crate::insight::report::VERSION;
+use crate::server::NodeConfig;
+use crate::server::host::{self, Ended, HaltReason, Host, HostError, Monitoring};
+use crate::util::signals::{self, Signals};
+use crate::util::text::{is_safe, sanitize_str};
+pub use file::NodeFile;
+pub use settings::NodeArguments;
+use settings::Settings;
+pub(super) use settings::{DEFAULT_CLUSTER_NAME, cluster_name};
+
+/// How long consoles can still learn of a panic before the process exits.
+const LAST_WORDS: Duration = Duration::from_millis(1_500);
+
+/// Checks a settings file as a start would. Returns whether the first start still needs `--bootstrap`.
+pub(super) fn check_file(path: &Path) -> anyhow::Result<bool> {
+    let settings = NodeArguments::with_file(path).settings()?;
+    settings.check_paths(Some(path))?;
+    let is_new = matches!(host::check(&settings.node), Err(HostError::NotBootstrapped { .. }));
+    host::check(&NodeConfig { bootstrap: true, ..settings.node })?;
+    Ok(is_new)
+}
+
+/// One thread for the protocol and its connections: what they hand to each other wakes no other thread. The disk, a slow machine
+/// and consoles have threads of their own.
+fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting the runtime")
+}
+
+/// Runs a node until it is asked to end, or ends by itself.
+pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
+    supervisor::warn_of_unknown_variables();
+    let from_file = arguments.config.is_some();
+    let settings = match arguments.settings() {
+        Ok(settings) => settings,
+        // On the command line alone, it is the command line that makes no sense.
+        Err(error @ (ConfigError::Missing(_) | ConfigError::Value { .. })) if !from_file => {
+            say(&format!("raft-tui: {error}"));
+            return Ok(Exit::Usage);
+        }
+        Err(error) => return Err(error.into()),
+    };
+    settings.check_paths(arguments.config.as_deref())?;
+    if arguments.check {
+        host::check(&settings.node)?;
+        writeln!(Printer::Stdout, "the settings of {} are valid", settings.node.id)?;
+        return Ok(Exit::Fine);
+    }
+    serve(settings, arguments.die_with_parent)
+}
+
+fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
+    let Settings { mut node, log_file, log_level, trace, trace_messages, ready_file } = settings;
+    let telemetry = Telemetry::start(&log_level)?;
+    let trace = trace.as_deref().map(|file| TraceFile::open(file, trace_messages)).transpose()?;
+    node.trace = trace.as_ref().map(TraceFile::sink);
+    let runtime = runtime()?;
+    let exit = runtime.block_on(async {
+        let reopening = |kind| signal(kind).context("installing signal handlers");
+        let reopening = [reopening(SignalKind::hangup())?, reopening(SignalKind::user_defined1())?];
+        let mut urged = urged_to_end(die_with_parent)?;
+        let mut again = urged.clone();
+        let mut end = std::pin::pin!(async move {
+            let _ = urged.wait_for(|urged| *urged >= Urged::Once).await;
+            supervisor::notify("STOPPING=1");
+        });
+        let at_once = async move {
+            let _ = again.wait_for(|urged| *urged >= Urged::Again).await;
+        };
+        let (id, cluster) = (node.id, node.cluster.clone());
+        let started = tokio::select! {
+            () = &mut end => return Ok(Exit::Fine),
+            started = host::start(node) => started,
+        };
+        let (host, monitoring) = monitored(started?).await?;
+        if let Some(trace) = &trace {
+            trace.beginning().begin();
+        }
+        telemetry.open(&log_file)?;
+        telemetry::install_panic_hook(log_file.clone(), || ());
+        end_after_panics();
+        let (peers, consoles) = (host.peer_address(), host.control_address());
+        let hello = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
+        say(&hello);
+        tracing::info!("{hello}");
+        tell_warnings(&host);
+        supervisor::notify(&format!("READY=1\nSTATUS={hello}"));
+        if let Some(file) = &ready_file {
+            tell_ready(file, &host, monitoring.as_ref(), id.0)
+                .with_context(|| format!("writing {}", file.display()))?;
+        }
+        let ended = tokio::select! {
+            ended = host.run(end, at_once) => ended,
+            never = reopen_log(&telemetry, &log_file, reopening) => match never {},
+        };
+        anyhow::Ok(match ended {
+            Ended::Stopped => Exit::Fine,
+            Ended::Halted { message: why, reason: trouble } => {
+                let is_removed = trouble == HaltReason::Removed;
+                say(&if is_removed { format!("raft-tui: {why}") } else { format!("raft-tui: {id} halted: {why}") });
+                // For a process a disk that failed on purpose is a disk that failed.
+                if trouble == HaltReason::OnPurpose { Exit::Io } else { Exit::of_trouble(trouble) }
+            }
+        })
+    });
+    runtime.shutdown_timeout(LEFTOVERS);
+    let exit = match (trace.map(TraceFile::finish), exit) {
+        (Some(Err(error)), Ok(Exit::Fine)) => Err(error),
+        (Some(_) | None, exit) => exit,
+    };
+    telemetry.close(false);
+    exit
+}
+
+async fn monitored(host: Host) -> anyhow::Result<(Host, Option<Monitoring>)> {
+    let (host, monitoring) = host.with_monitoring().await?;
+    if let Some(address) = monitoring.as_ref().map(Monitoring::address) {
+        say(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
+        tracing::info!(%address, "the monitoring port is open");
+    }
+    Ok((host, monitoring))
+}
+
+fn tell_warnings(host: &Host) {
+    for warning in host.warnings() {
+        say(&format!("raft-tui: {warning}"));
+        tracing::warn!("{warning}");
+    }
+    if let Some(to_do) = host.join_instructions() {
+        tracing::info!("{to_do}");
+        // Nobody is left to tell when standard output is closed.
+        let _ = writeln!(io::stdout(), "{to_do}");
+    }
+}
+
+/// Opens the log again at each SIGHUP or SIGUSR1: whoever has put the file aside, as logrotate does, gets a new one.
+async fn reopen_log(telemetry: &Telemetry, log_file: &Path, [mut hangup, mut user]: [Signal; 2]) -> Infallible {
+    loop {
+        tokio::select! {
+            Some(()) = hangup.recv() => {}
+            Some(()) = user.recv() => {}
+            else => std::future::pending::<()>().await,
+        }
+        match telemetry.open(log_file) {
+            Ok(()) => tracing::info!("the log file was reopened on a signal"),
+            Err(error) => tracing::warn!(%error, "logging continues in the old file"),
+        }
+    }
+}
+
+/// How urgently the node is asked to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Urged {
+    Never,
+    /// SIGTERM: a leader may hand over first.
+    Once,
+    /// A second signal, one from a keyboard, or the end of its parent.
+    Again,
+}
+
+/// Listens to what asks the node to end. Must be called within a tokio runtime.
+fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>> {
+    let mut signals = Signals::listen(signals::SERVICE_TERMINATION_SIGNALS).context("installing signal handlers")?;
+    let orphaned = die_with_parent.then(orphaned).transpose().context("watching standard input")?;
+    let (urge, urged) = watch::channel(Urged::Never);
+    tokio::spawn(async move {
+        let mut orphaned = std::pin::pin!(async move {
+            match orphaned {
+                Some(orphaned) => drop(orphaned.await),
+                None => std::future::pending().await,
+            }
+        });
+        loop {
+            let how = tokio::select! {
+                name = signals.next() => name,
+                () = &mut orphaned => "",
+            };
+            let is_first = *urge.borrow() == Urged::Never;
+            urge.send_replace(if is_first && how == "SIGTERM" { Urged::Once } else { Urged::Again });
+            if how.is_empty() {
+                return std::future::pending().await;
+            }
+        }
+    });
+    Ok(urged)
+}
+
+/// Ready when standard input is closed. A thread of its own: a read of it cannot be given up.
+fn orphaned() -> io::Result<tokio::sync::oneshot::Receiver<()>> {
+    let (tell, told) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new().name("parent".into()).spawn(move || {
+        // An error is an end too.
+        let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
+        let _ = tell.send(());
+    })?;
+    Ok(told)
+}
+
+/// A node that panics anywhere has a mistake in it and must not go on; consoles are told first if that is still possible.
+fn end_after_panics() {
+    let tell = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        tell(panic);
+        let what = panic.payload_as_str().map_or_else(|| "no message".to_owned(), sanitize_str);
+        say(&format!("raft-tui crashed because of a bug: {what}"));
+        std::thread::spawn(|| {
+            std::thread::sleep(LAST_WORDS);
+            std::process::exit(Exit::Broken as i32);
+        });
+    }));
+}
+
+fn say(line: &str) {
+    let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
+    // Nobody is left to tell when standard error is closed.
+    let _ = writeln!(io::stderr(), "{}", super::lines::Form::for_people().spell(&line));
+}
+
+/// Written beside and renamed: whoever sees the file sees all of it.
+fn tell_ready(file: &Path, host: &Host, monitoring: Option<&Monitoring>, id: u64) -> io::Result<()> {
+    let ready = json!({
+        "version": VERSION,
+        "pid": std::process::id(),
+        "node": id,
+        "peer": host.peer_address().to_string(),
+        "control": host.control_address().to_string(),
+        "metrics": monitoring.map(|monitoring| monitoring.address().to_string()),
+    });
+    let mut name = file.as_os_str().to_owned();
+    name.push(".new");
+    let beside = PathBuf::from(name);
+    let mut options = OpenOptions::new();
+    let mut new = options.write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+    writeln!(new, "{ready}")?;
+    fs::rename(&beside, file)
+}

@@ -1,0 +1,154 @@
+//! Determines which cluster a starting node belongs to, and runs the `--bootstrap-once` check.
+//!
+//! A node that joins a running cluster gets the cluster ID from the existing nodes, and the
+//! membership from the replicated log. Nothing is written into the data directory until the cluster
+//! ID is known.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::future::try_join_all;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{HostError, preflight};
+use crate::raft::{Configuration, NodeId};
+use crate::server::NodeConfig;
+use crate::transport::cluster_id;
+use crate::transport::net::{Listener, Net};
+use crate::transport::tcp::first_start::FirstStart;
+use crate::transport::tcp::introduction::{
+    ClusterIdError, LISTEN_FOR_MEMBERS, caller, check_bootstrap, request_cluster_id,
+};
+use crate::transport::tls::Tls;
+use crate::util::sync::lock;
+
+/// How long to keep trying to reach the cluster's nodes, which may be starting too.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between rounds of attempts to reach the cluster's nodes.
+const JOIN_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay before the `--bootstrap-once` check queries a silent peer again.
+const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The maximum number of incoming connections that the `--bootstrap-once` check handles at once.
+const CALLERS_MAX: usize = 64;
+
+/// Returns the ID of the cluster that the node belongs to or will join, and the node's initial
+/// membership.
+pub(super) async fn resolve_cluster(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    config: &NodeConfig,
+) -> Result<(u128, Configuration), HostError> {
+    let (cluster, initial_members) = preflight::resolve_cluster(config)?;
+    if let Some(cluster) = cluster.filter(|_| config.bootstrap_once && crate::storage::holds_nothing(&config.data_dir))
+    {
+        check_first_start(net, tls, config, cluster).await?;
+    }
+    crate::util::durable::create_dir_all(&config.data_dir)
+        .map_err(|error| preflight::cannot_create(&config.data_dir, &error))?;
+    let cluster = match cluster {
+        Some(cluster) => cluster,
+        None => fetch_cluster_id(net, tls, config).await?,
+    };
+    Ok((cluster, initial_members))
+}
+
+/// Fetches the cluster ID from the nodes listed in `config.join`.
+async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig) -> Result<u128, HostError> {
+    let began = Instant::now();
+    loop {
+        let mut failures = Vec::new();
+        for address in &config.join {
+            match request_cluster_id(net, tls, config.id, address).await {
+                Ok(cluster) if config.chaos && !cluster_id::allows_faults(cluster) => {
+                    return Err(HostError::NoChaos { path: config.data_dir.clone() });
+                }
+                Ok(cluster) if cluster_id::has_name(cluster, &config.cluster) => return Ok(cluster),
+                Ok(_) => {
+                    let why = format!("the node at {address} does not belong to cluster {}", config.cluster);
+                    return Err(HostError::Members(format!("{why}: check --join and --cluster")));
+                }
+                Err(ClusterIdError::Refused(why)) => return Err(HostError::Members(why)),
+                Err(ClusterIdError::NoAnswer(why)) => failures.push(why),
+            }
+        }
+        if began.elapsed() >= JOIN_TIMEOUT {
+            return Err(HostError::JoinUnreachable { why: failures.join("; ") });
+        }
+        sleep(JOIN_RETRY_INTERVAL).await;
+    }
+}
+
+/// Fails if a reachable member shows that this node has been part of `cluster` before.
+///
+/// This queries the listed peers. Members that joined later are not listed, but they keep dialing
+/// this node's address, so it also listens for longer than their maximum backoff.
+async fn check_first_start(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    config: &NodeConfig,
+    cluster: u128,
+) -> Result<(), HostError> {
+    let listener = net.listen(&config.listen).await;
+    let listener =
+        listener.map_err(|source| HostError::Listen { address: config.listen.clone(), flag: "--listen", source })?;
+    let deadline = Instant::now() + LISTEN_FOR_MEMBERS;
+    let evidence = Mutex::new(FirstStart::new(&config.cluster, cluster, config.peers.keys().copied().collect()));
+    let queries = async {
+        let others = config.peers.keys().filter(|id| **id != config.id);
+        try_join_all(others.map(|id| query_until(net, tls, config, *id, &evidence, deadline))).await?;
+        if !lock(&evidence).is_expected() {
+            sleep_until(deadline).await;
+        }
+        lock(&evidence).decide()
+    };
+    tokio::select! {
+        decision = queries => {
+            decision.map_err(|by| HostError::DataLost { path: config.data_dir.clone(), node: config.id, by })
+        }
+        never = record_callers(listener, tls, &evidence) => match never {},
+    }
+}
+
+/// Queries a peer until it replies or the deadline passes. Returns the peer's ID as the error if
+/// its reply shows that the cluster was founded before.
+async fn query_until(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    config: &NodeConfig,
+    peer: NodeId,
+    evidence: &Mutex<FirstStart<'_>>,
+    deadline: Instant,
+) -> Result<(), NodeId> {
+    loop {
+        let is_last = Instant::now() >= deadline;
+        match check_bootstrap(net, tls, config.id, &config.peers[&peer]).await {
+            Some(reply) => return lock(evidence).on_reply(peer, &reply),
+            None if is_last => return Ok(()),
+            None => sleep(QUERY_RETRY_INTERVAL).await,
+        }
+    }
+}
+
+/// Records the nodes that dial this one.
+async fn record_callers(
+    mut listener: Box<dyn Listener>,
+    tls: Option<&Tls>,
+    evidence: &Mutex<FirstStart<'_>>,
+) -> std::convert::Infallible {
+    let mut callers = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept(), if callers.len() < CALLERS_MAX => match accepted {
+                Ok((wire, _)) => callers.push(caller(wire, tls)),
+                Err(_) => sleep(QUERY_RETRY_INTERVAL).await,
+            },
+            Some(found) = callers.next() => {
+                if let Some((caller, cluster)) = found {
+                    lock(evidence).on_call(caller, cluster);
+                }
+            }
+        }
+    }
+}
