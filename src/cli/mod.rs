@@ -415,7 +415,7 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
     ) {
         keep_private();
     }
-    crate::util::open_files::raise_limit();
+    crate::util::process::raise_open_file_limit();
     // The panic hook has printed everything.
     let Ok(result) = std::panic::catch_unwind(AssertUnwindSafe(|| dispatch(&arguments))) else { return Exit::Broken };
     let failed = |error: anyhow::Error| {

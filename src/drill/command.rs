@@ -6,7 +6,7 @@ use std::process::{ExitStatus, Stdio};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 
-use crate::util::process_group::ProcessGroup;
+use crate::util::process::ProcessGroup;
 use crate::util::text::{clip, sanitize};
 
 /// How much of a command's output is read, and how much of its first line is reported.

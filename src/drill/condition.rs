@@ -360,8 +360,8 @@ fn operand(text: &str, row: &FigureRow) -> Result<Operand, ConditionError> {
 fn normalized(text: &str) -> String {
     let mut words: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
-        let is_valid_name = words.last().is_some_and(|previous| previous == "probe");
-        words.push(if is_valid_name { word.to_owned() } else { word.to_ascii_lowercase() });
+        let is_name = words.last().is_some_and(|previous| previous == "probe");
+        words.push(if is_name { word.to_owned() } else { word.to_ascii_lowercase() });
     }
     words.join(" ")
 }

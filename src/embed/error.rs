@@ -71,7 +71,7 @@ impl From<HostError> for NodeError {
 
 /// Replaces each command-line flag in `text` with its builder method, so that `--data-dir` becomes
 /// `data_dir()`.
-fn flags_to_methods(text: &str) -> String {
+pub(super) fn flags_to_methods(text: &str) -> String {
     let mut parts = text.split("--");
     let mut output = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -12,7 +12,7 @@ use super::client::{CLIENT_TIMEOUT, ticks};
 use super::{Client, NodeError, ServerHandle};
 use crate::machine::StateMachine;
 use crate::raft::NodeId;
-use crate::server::host::rescue::{self, RestoreOptions};
+use crate::server::host::recovery::{self, RestoreOptions};
 use crate::server::host::{self, Ended, Host};
 use crate::server::{NodeConfig, TlsFiles};
 use crate::storage::{Identity, Storage, StorageError};
@@ -319,7 +319,7 @@ impl ServerBuilder {
             return Err(NodeError::Settings("restore() needs peers() and the built-in store".to_owned()));
         }
         let options = RestoreOptions { data_dir, id, members: peers.into_keys().collect(), cluster: Some(cluster) };
-        rescue::restore(&rescue::read_backup(backup.as_ref())?, &options)?;
+        recovery::restore(&recovery::read_backup(backup.as_ref())?, &options)?;
         Ok(())
     }
 

@@ -28,7 +28,7 @@ use crate::session::{ClusterError, Guard, Session};
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Tcp};
 use crate::util::durable;
-use crate::util::process_group::ProcessGroup;
+use crate::util::process::ProcessGroup;
 use crate::util::text::{clip, sanitize};
 
 const CAPABILITIES: Capabilities = Capabilities {

@@ -53,8 +53,8 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let seen = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
         let (probed, now_us) = seen.probed(view.node(one)?, other)?;
-        let silent_since_us = now_us.saturating_sub(probed.heard_at_us?);
-        probed.round_trip_us.filter(|_| silent_since_us < SILENT_US)
+        let silent_for_us = now_us.saturating_sub(probed.heard_at_us?);
+        probed.round_trip_us.filter(|_| silent_for_us < SILENT_US)
     });
     MeasuredLink { reachability: seen.reachability(from, to), round_trip_us, is_broken: seen.is_broken(from, to) }
 }
@@ -92,9 +92,9 @@ impl Evidence<'_> {
     /// Whether a node sends: it says so itself, or a node other than `but` hears it.
     fn is_there(&self, node: &NodeView, but: NodeId) -> bool {
         let hears = |other: &NodeView| {
-            let silent_since_us =
+            let silent_for_us =
                 self.probed(other, node.id).and_then(|(it, now_us)| Some(now_us - it.heard_at_us?.min(now_us)));
-            other.id != but && silent_since_us.is_some_and(|us| us < SILENT_US)
+            other.id != but && silent_for_us.is_some_and(|us| us < SILENT_US)
         };
         !self.presence(node).is_gone() && (self.reports(node) || self.view.nodes.iter().any(hears))
     }

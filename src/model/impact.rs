@@ -368,10 +368,10 @@ fn links(then: &After<'_>) -> String {
 /// Whether no node could reach a majority over links that pass everything in both directions, with `new` rules on top of
 /// those in force.
 #[must_use]
-pub fn leaves_no_majority(members: &Configuration, check_active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
+pub fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
     let mut rules = Rules::new(members.members(), 0);
-    let check_active = check_active.iter().map(|state| (state.links, state.rule));
-    for (links, rule) in check_active.chain(new.iter().copied()) {
+    let active = active.iter().map(|state| (state.links, state.rule));
+    for (links, rule) in active.chain(new.iter().copied()) {
         rules.set(links, rule);
     }
     let open = |node: NodeId, other: NodeId| other == node || !(rules.is_cut(node, other) || rules.is_cut(other, node));

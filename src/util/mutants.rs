@@ -24,7 +24,8 @@ mod chosen {
     #[must_use]
     pub fn on(name: &str) -> bool {
         let chosen = CHOSEN.load(Ordering::Relaxed);
-        // This runs in hot loops, and comparing the lengths usually avoids the hash.
+        // This runs in hot loops. The low byte of `chosen` is the length of the enabled mutant's name,
+        // so comparing that first usually avoids hashing.
         chosen as u8 == name.len() as u8 && chosen == key(name)
     }
 

@@ -79,7 +79,8 @@ impl Signals {
 /// Returns whether this process ignores SIGHUP.
 pub fn ignores_hangup() -> bool {
     let Ok(status) = std::fs::read_to_string("/proc/self/status") else {
-        // macOS has no `/proc`. A child inherits ignored signals, so this probe survives only if
+        // macOS has no `/proc`. A child inherits ignored signals, so a shell that sends itself SIGHUP
+        // survives only if
         // SIGHUP is ignored.
         let mut probe = Command::new("/bin/sh");
         probe.args(["-c", "kill -HUP $$"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -1,7 +1,7 @@
 //! `raft-tui recover`: one survivor becomes a new cluster of one (`docs/operating/backup.md`).
 //!
 //! Kept true: nothing is made before somebody has read what may be lost and agreed; the old folder stays.
-//! Not here: the new folder (`server/host/rescue.rs`).
+//! Not here: the new folder (`server/host/recovery.rs`).
 
 use std::io::{BufRead, Read as _, Write};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use super::snapshot::tell_start;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::paths::resolved;
 use crate::raft::NodeId;
-use crate::server::host::rescue::{self, Survivor};
+use crate::server::host::recovery::{self, Survivor};
 use crate::util::text::sanitize_str;
 
 /// Shown at the end of the help.
@@ -71,7 +71,7 @@ pub fn run(
         }
         tell_result(id, name, &to, out)
     };
-    if let Some(id) = rescue::recovered_before(data_dir, &to, name) {
+    if let Some(id) = recovery::recovered_before(data_dir, &to, name) {
         return finish(id);
     }
     let survivor = Survivor::open(data_dir, &to)?;
@@ -106,7 +106,7 @@ pub fn run(
 
 fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     writeln!(out, "{id} is the only member of a new cluster in {}; the old directory is kept", to.display())?;
-    let name = name.or_else(|| rescue::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
+    let name = name.or_else(|| recovery::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
     tell_start(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
     Ok(Exit::Fine)

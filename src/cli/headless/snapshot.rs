@@ -1,7 +1,7 @@
 //! `raft-tui snapshot`: a backup of a cluster in a file, what is in it, and a new cluster from it (`docs/operating/backup.md`).
 //!
 //! Kept true: a file is replaced only with `--force`, a folder never; a damaged backup ends with exit code 65.
-//! Not here: how a backup is taken (`session/hub/backups.rs`), the folder that is made of it (`server/host/rescue.rs`).
+//! Not here: how a backup is taken (`session/hub/backups.rs`), the folder that is made of it (`server/host/recovery.rs`).
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use crate::cli::errors::{NotAllowed, NotReached};
 use crate::insight::report::VERSION;
 use crate::model::{RefusalCode, values};
 use crate::raft::NodeId;
-use crate::server::host::rescue::{self, Backup, RestoreOptions};
+use crate::server::host::recovery::{self, Backup, RestoreOptions};
 use crate::session::{BackupError, BackupSpec, ClusterError, Session};
 use crate::util::text::{sanitize_str, shell_path, shell_word, utc};
 use crate::util::units::size;
@@ -223,7 +223,7 @@ pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Fine),
         SnapshotCommand::Inspect { file, output } => {
-            tell(&rescue::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
+            tell(&recovery::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
         }
         SnapshotCommand::Restore(arguments) => restore(arguments, out),
     }
@@ -262,12 +262,12 @@ fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> an
 fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let RestoreArguments { file, data_dir, id, members, cluster } = arguments;
     let spool = Spool::new(file)?.fill()?;
-    let backup = rescue::read_backup(&spool.file())?;
+    let backup = recovery::read_backup(&spool.file())?;
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
     let wanted =
         RestoreOptions { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
     let owner_change = OwnerChange::plan(data_dir, data_dir);
-    rescue::restore(&backup, &wanted)?;
+    recovery::restore(&backup, &wanted)?;
     if let Some(change) = owner_change {
         change.apply(out)?;
     }

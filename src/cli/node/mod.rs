@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::Exit;
 use super::errors::ConfigError;
 use super::shutdown::LEFTOVERS;
-use super::stdio::{self, Printer};
+use super::stdio::Printer;
 use super::supervisor;
 use super::telemetry::{self, Telemetry};
 use super::trace::TraceFile;

@@ -77,14 +77,11 @@ pub fn print(arguments: &[String]) -> String {
 
 /// Replaces each `{name}`. Other braces, as in JSON or `${HOME}`, stay.
 fn fill(argument: &str, value: &dyn Fn(&str) -> Result<String, String>) -> Result<String, String> {
-    let is_valid_name =
-        |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
     let mut parts = argument.split('{');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        match part
-            .split_once('}')
-            .filter(|(name, _)| is_valid_name(name) && !name.starts_with('.') && !filled.ends_with('$'))
+        match part.split_once('}').filter(|(name, _)| is_name(name) && !name.starts_with('.') && !filled.ends_with('$'))
         {
             Some((name, rest)) => filled.extend([&value(name)?, rest]),
             None => filled.extend(["{", part]),

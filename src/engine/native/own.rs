@@ -17,7 +17,7 @@ use crate::model::policy::ChaosKeys;
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::server::control::audit::Audit;
-use crate::server::control::port::{LocalConsole, ServerSpec, ServerState};
+use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
@@ -60,7 +60,7 @@ impl OwnNode<'_> {
             data_dir: folder,
         }));
         service.set_network(network);
-        let server = ServerState::new(ServerSpec {
+        let server = ServerState::new(ControlConfig {
             node: Arc::clone(&service) as _,
             id,
             cluster,

@@ -505,10 +505,10 @@ impl Count {
 
 impl Bytes {
     fn of(node: &NodeView) -> Option<Self> {
-        let explain_refused_peer = |peer: &PeerTraffic| peer.bytes.map(|(received, sent)| (peer.id, received, sent));
+        let peer_traffic = |peer: &PeerTraffic| peer.bytes.map(|(received, sent)| (peer.id, received, sent));
         let streamed = node.own.iter().flat_map(|own| &own.traffic).flat_map(|traffic| &traffic.peers);
         let polled = node.vitals.traffic.iter().map(|link| (link.peer, link.received_bytes, link.sent_bytes));
-        let peers: Vec<_> = streamed.filter_map(explain_refused_peer).chain(polled).collect();
+        let peers: Vec<_> = streamed.filter_map(peer_traffic).chain(polled).collect();
         let sum = |of: fn(&(NodeId, u64, u64)) -> u64| Number(peers.iter().map(of).fold(0, u64::saturating_add));
         (!peers.is_empty()).then(|| Self {
             received: sum(|peer| peer.1),

@@ -59,10 +59,10 @@ pub struct AuditEntry {
 /// The JSON representation of an audit log line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Line {
-    /// The version of the line's format. Release 3286fd2 wrote only `format`, not this field.
+    /// The version of the line's format. Release 0.1.0 wrote only `format`, not this field.
     #[serde(default)]
     version: u32,
-    /// Deprecated: use `version`. Release 8ee281b did not write this field.
+    /// Deprecated: use `version`. Release 0.1.1 did not write this field.
     #[serde(default)]
     format: u32,
     number: u64,

@@ -82,7 +82,7 @@ pub struct NodeSnapshot {
     pub node_state: Option<Arc<NodeState>>,
     /// The time at which the last message was received from the node.
     pub last_seen_at: Option<Instant>,
-    /// The state in `node_state` was accurate at this time or later.
+    /// The earliest time at which the node may have sampled `node_state`.
     pub current_at: Option<Instant>,
     /// Whether the node is reached over the network, as opposed to running in this process.
     pub is_remote: bool,

@@ -320,7 +320,7 @@ impl ConnectionTask {
         }
         let is_permanent = match refusal {
             Rejection::Version | Rejection::NotAllowed => true,
-            // These may succeed on a later attempt, or with a lower access level.
+            // These rejections are not permanent: a retry, or a lower access level, may succeed.
             Rejection::NotAConsole | Rejection::ChaosDisabled | Rejection::Full | Rejection::Starting => false,
         };
         ConnectError {

@@ -258,10 +258,10 @@ impl Leases {
         self.live.iter().map(end).min()
     }
 
-    /// Returns the link rules of all live leases, applied on top of `clean`.
+    /// Returns the link rules of all live leases, applied on top of `base_rules`.
     #[must_use]
-    pub fn rules(&self, clean: &Rules) -> Rules {
-        let mut all = clean.clone();
+    pub fn rules(&self, base_rules: &Rules) -> Rules {
+        let mut all = base_rules.clone();
         for lease in self.in_order() {
             for (links, rule) in lease.rules.list() {
                 all.set(links, rule);

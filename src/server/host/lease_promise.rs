@@ -55,8 +55,8 @@ impl LeasePromise {
         if self.current_ms > self.previous_ms { self.store() } else { Ok(()) }
     }
 
-    /// If this run promises not to vote for a shorter time than the previous run did, waits until
-    /// the old promise has expired and then stores the shorter duration.
+    /// Stores the current lease duration if it is shorter than the one before the restart. First
+    /// waits for the old duration to pass, because a leader may still rely on it.
     pub(super) async fn shorten(self) -> Infallible {
         if self.current_ms < self.previous_ms {
             tracing::info!("lease reads were allowed with a longer timeout; not voting for {} ms", self.previous_ms);

@@ -10,15 +10,15 @@
 mod address_book;
 mod bootstrap;
 mod command_budget;
+mod disk_space;
 mod error;
 mod external_store;
 mod lease_promise;
 #[cfg(feature = "metrics")]
 mod monitoring;
 mod preflight;
-pub mod rescue;
+pub mod recovery;
 pub(crate) mod service;
-mod space;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 
 use super::control::audit::{Audit, AuditWriter};
 use super::control::live_tokens::{LiveTokens, TokenFileWatcher};
-use super::control::port::{ControlServer, EventBus, ServerSpec, TlsAcceptor};
+use super::control::port::{ControlConfig, ControlServer, EventBus, TlsAcceptor};
 use super::control::tokens::{TokenError, Tokens};
 use super::{NodeConfig, Timing};
 use crate::machine::CommandSet;
@@ -142,7 +142,7 @@ pub async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, Hos
         tls: tls.clone(),
         tokens: tokens.clone(),
     };
-    let server = ServerSpec {
+    let server = ControlConfig {
         node: Arc::clone(&node) as _,
         id: config.id,
         cluster,

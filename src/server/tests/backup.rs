@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use crate::raft::{Configuration, Digest, HardState, LogPosition, NodeId, SnapshotMeta, Term};
-use crate::server::host::rescue::Survivor;
+use crate::server::host::recovery::Survivor;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 use crate::storage::fjall::FjallStorage;
 use crate::storage::founding::{InitialState, create_node_dir, is_free};

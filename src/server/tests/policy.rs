@@ -30,7 +30,7 @@ fn higher_access_level_permits_all_requests_of_lower_levels() {
 }
 
 #[test]
-fn faults_require_both_chaos_keys() {
+fn faults_require_opt_in_by_both_cluster_and_node() {
     mutants::activate_from_env();
     for keys in [(false, false), (true, false), (false, true)] {
         let keys = ChaosKeys { cluster: keys.0, node: keys.1 };

@@ -2,7 +2,7 @@
 //!
 //! Kept true: what was acknowledged to any client before it began is in the backup; a backup that was interrupted leaves no file.
 //! Not here: the node's side (`server/control/port/backup.rs`), the file (`storage/backup.rs`), folders that are made of it
-//! (`server/host/rescue.rs`).
+//! (`server/host/recovery.rs`).
 
 use std::path::Path;
 use std::sync::Arc;

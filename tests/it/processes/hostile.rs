@@ -433,7 +433,7 @@ async fn whoever_reaches_the_ports_brings_about_no_election_no_write_and_no_grow
     if !require(&[Need::OpenFiles(2_048)]) {
         return;
     }
-    let room = raft_tui::util::open_files::raise_limit();
+    let room = raft_tui::util::process::raise_open_file_limit();
     let mut besieged = Besieged::start().await;
     let overheard = Middle::before(besieged.lead).await;
     let (writes, enough) = (Arc::<Mutex<Writes>>::default(), Arc::<AtomicBool>::default());

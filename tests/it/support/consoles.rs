@@ -17,7 +17,7 @@ use raft_tui::raft::{
     Configuration, Digest, Epoch, Index, LogPosition, MemberChange, NodeId, Role, SnapshotRequest, Term, TransferError,
 };
 use raft_tui::server::control::audit::Audit;
-use raft_tui::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo, ServerSpec, ServerState, serve};
+use raft_tui::server::control::port::{ControlConfig, EventBus, LeasedDisk, NodeService, ReplyTo, ServerState, serve};
 use raft_tui::server::control::protocol::{
     Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode, HELLO_BYTES_MAX,
     Hello, Level, MAGIC, Member, NodeState, Precondition, Proof, Rejection, VERSIONS, Welcome,
@@ -277,8 +277,14 @@ impl ServerFixture {
     }
 }
 
-pub fn server(node: Arc<FakeNode>, keys: ChaosKeys, tokens: Option<Tokens>, audit: Audit, bus: EventBus) -> ServerSpec {
-    ServerSpec {
+pub fn server(
+    node: Arc<FakeNode>,
+    keys: ChaosKeys,
+    tokens: Option<Tokens>,
+    audit: Audit,
+    bus: EventBus,
+) -> ControlConfig {
+    ControlConfig {
         node,
         id: NodeId(3),
         cluster: 12,

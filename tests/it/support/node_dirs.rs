@@ -14,7 +14,7 @@ use raft_tui::storage::contract::model::{Log, identity, load, put};
 /// Creates a temporary directory, in memory if possible. These tests sync thousands of times and
 /// don't depend on real durability.
 pub fn temp_root() -> tempfile::TempDir {
-    raft_tui::util::open_files::raise_limit();
+    raft_tui::util::process::raise_open_file_limit();
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory should be created")
 }
 

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 /// Starts the program. The test harness captures the output of this thread, and so that of the threads it starts.
 #[expect(clippy::print_stderr, reason = "only what is printed by macros is captured")]
 pub fn spawn(command: &mut Command) -> Child {
-    raft_tui::util::open_files::raise_limit();
+    raft_tui::util::process::raise_open_file_limit();
     let mut child = command.stderr(Stdio::piped()).spawn().expect("the program starts");
     let mut errors = BufReader::new(child.stderr.take().expect("it is piped"));
     std::thread::spawn(move || {

@@ -9,7 +9,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use raft_tui::util::open_files;
+use raft_tui::util::process;
 
 use super::command::Owned;
 use super::wait::until;
@@ -70,7 +70,7 @@ impl Need {
                 (succeeds("unshare", &["-rn", "true"]), "user namespaces are not permitted; run as root".into())
             }
             Self::OpenFiles(count) => {
-                (open_files::raise_limit() >= count, format!("`ulimit -Hn` must be at least {count}"))
+                (process::raise_open_file_limit() >= count, format!("`ulimit -Hn` must be at least {count}"))
             }
         };
         if is_met { Ok(()) } else { Err(advice) }

@@ -90,7 +90,7 @@ impl KnownPeers for MemoryPeers {
 
 /// Returns the spec of one of three nodes in [`CLUSTER`], which are dialed as `n1`, `n2` and `n3`.
 pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
-    raft_tui::util::open_files::raise_limit();
+    raft_tui::util::process::raise_open_file_limit();
     TcpSpec {
         net: Arc::new(net),
         clock: ClusterClock::on_tokio_time(1, 1),

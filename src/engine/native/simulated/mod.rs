@@ -184,7 +184,7 @@ impl Network for Place {
     fn traffic(&self) -> Traffic {
         let (peers, malformed) = self.ask(|inner| {
             let peers = inner.hosts.keys().copied().filter(|peer| *peer != self.node);
-            let explain_refused_peer = |id| PeerTraffic {
+            let peer_traffic = |id| PeerTraffic {
                 id,
                 bytes: None,
                 received: inner.world.received(id, self.node).messages,
@@ -193,7 +193,7 @@ impl Network for Place {
                     ..Dropped::default()
                 },
             };
-            (peers.map(explain_refused_peer).collect(), inner.world.damaged(self.node))
+            (peers.map(peer_traffic).collect(), inner.world.damaged(self.node))
         });
         Traffic { peers, malformed, ..Traffic::default() }
     }

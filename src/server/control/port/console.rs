@@ -13,12 +13,12 @@ use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::events::Listener;
 use super::handshake::Peer;
 use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
 use super::state::ServerState;
-use super::{Listener, commands_wanted, events_wanted};
-use crate::model::event::{ClusterEvent, ClusterEventKind};
+use crate::model::event::ClusterEvent;
 use crate::model::own_report::Surroundings;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
@@ -63,7 +63,7 @@ pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameRead
         () = read_loop(&state, &peer, reader, &outbox) => {}
         result = write_loop(&state, peer.version, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
-                tracing::debug!(from = %peer.from, %error, "a console was given up");
+                tracing::debug!(from = %peer.from, %error, "cannot write to a console");
             }
         }
     }
@@ -102,7 +102,7 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
                 Ok(Some(message)) => message,
                 Ok(None) => return,
                 Err(error) => {
-                    tracing::debug!(from = %peer.from, %error, "a console said what cannot be understood");
+                    tracing::debug!(from = %peer.from, %error, "a console sent a malformed message");
                     return;
                 }
             },
@@ -263,16 +263,10 @@ impl Subscription {
         let (FollowDetail::States { every_ms }
         | FollowDetail::Events { every_ms }
         | FollowDetail::Everything { every_ms }) = detail;
-        let commands = commands_wanted(detail);
         self.interval = Duration::from_millis(every_ms.clamp(STATE_INTERVAL_MS.0, STATE_INTERVAL_MS.1).into());
         self.next = Some(Instant::now());
         self.last = None;
-        let bus = &state.spec.events;
-        self.listener = match self.listener.take() {
-            _ if !events_wanted(detail) => None,
-            Some(Listener { receiver, .. }) => Some(Listener { receiver, commands: bus.commands(commands) }),
-            None => Some(bus.listen(commands)),
-        };
+        self.listener = state.spec.events.subscribe(detail, self.listener.take());
     }
 
     /// Sends the newest state: in full the first time, and as a delta afterwards.
@@ -315,7 +309,7 @@ impl Subscription {
                 return Ok(());
             };
             match received {
-                Ok(event) if !self.wants(&event) => {}
+                Ok(event) if self.listener.as_ref().is_some_and(|listener| !listener.wants(&event)) => {}
                 Ok(event) => writer.feed(&FromNode::Event((*event).clone())).await?,
                 Err(RecvError::Lagged(count)) => writer.feed(&FromNode::Missed { count }).await?,
                 Err(RecvError::Closed) => self.listener = None,
@@ -332,10 +326,5 @@ impl Subscription {
             Err(TryRecvError::Lagged(count)) => Some(Err(RecvError::Lagged(count))),
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         }
-    }
-
-    fn wants(&self, event: &ClusterEvent) -> bool {
-        let commands = self.listener.as_ref().is_some_and(|listener| listener.commands.is_some());
-        commands || !matches!(event.what, ClusterEventKind::Applied { .. })
     }
 }

@@ -86,7 +86,7 @@ impl ServerState {
                 }
                 let reply =
                     result.map_or_else(|Refused { code, why }| ControlReply::Refused { code, why }, ControlReply::Done);
-                self.settle(peer.session, number, reply);
+                self.complete(peer.session, number, reply);
             }
         }
     }
@@ -156,7 +156,7 @@ impl ServerState {
             entry.result = result.as_ref().map_or_else(failed, Clone::clone);
             state.audit(entry);
             let refused = |Refused { code, why }| ControlReply::Refused { code, why };
-            state.settle(session, number, result.map_or_else(refused, ControlReply::Done));
+            state.complete(session, number, result.map_or_else(refused, ControlReply::Done));
         });
     }
 
@@ -178,7 +178,7 @@ impl ServerState {
                 _ => "refused: this node is not the leader".to_owned(),
             };
             state.audit(entry);
-            state.settle(session, number, reply);
+            state.complete(session, number, reply);
         });
     }
 
@@ -249,7 +249,7 @@ impl ServerState {
                 }
                 Ok(format!("disarmed on {id}"))
             }
-            ControlRequest::Fault(fault) => self.put_fault(peer, fault),
+            ControlRequest::Fault(fault) => self.activate_fault(peer, fault),
             ControlRequest::HealFault { fault } => Ok(self.heal_fault(peer, fault)),
             ControlRequest::HealAll => Ok(self.heal_all(peer)),
             ControlRequest::HealLinks(links) => Ok(self.heal_links(peer, links)),

@@ -37,10 +37,10 @@ pub(super) async fn accept(
     from: SocketAddr,
 ) -> Option<(Peer, FrameReader, FrameWriter)> {
     let wire = match &state.spec.tls_acceptor {
-        Some(secure) => match secure(wire).await {
+        Some(accept_tls) => match accept_tls(wire).await {
             Ok(wire) => wire,
             Err(error) => {
-                tracing::debug!(%from, %error, "a console came without the encryption that is wanted");
+                tracing::debug!(%from, %error, "the TLS handshake with a console failed");
                 return None;
             }
         },

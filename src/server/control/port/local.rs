@@ -3,7 +3,6 @@
 //! Its requests, access checks, leases and events go through the same [`ServerState`] as those of
 //! remote consoles.
 
-use crate::node::ClientOutcome;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,12 +11,12 @@ use futures_util::TryFutureExt as _;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::Instant;
 
+use super::events::Listener;
 use super::handshake::Peer;
 use super::reply::Waiter;
 use super::state::{STATE_CACHE_TTL, ServerState};
-use super::{Listener, commands_wanted, events_wanted};
-use crate::model::event::ClusterEventKind;
 use crate::model::operation::Access;
+use crate::node::ClientOutcome;
 use crate::raft::{Role, Term};
 use crate::server::control::client::NodeEvent;
 use crate::server::control::protocol::{
@@ -59,8 +58,8 @@ impl LocalConsole {
         self.server.welcome(self.peer.access)
     }
 
-    /// Returns a time such that [`node_state`](Self::node_state) was accurate then or later, or
-    /// `None` if unknown.
+    /// Returns the earliest time at which [`node_state`](Self::node_state) may have been sampled,
+    /// or `None` if unknown.
     #[must_use]
     pub fn current_at(&self) -> Option<Instant> {
         self.server.spec.node.reported_at()?.checked_sub(STATE_CACHE_TTL)
@@ -95,15 +94,8 @@ impl LocalConsole {
 
     /// Subscribes to future events at the given level of detail.
     pub fn follow(&self, detail: FollowDetail) {
-        let bus = &self.server.spec.events;
-        let mut events = lock(&self.events);
-        *events = match events.take() {
-            _ if !events_wanted(detail) => None,
-            Some(Listener { receiver, .. }) => {
-                Some(Listener { receiver, commands: bus.commands(commands_wanted(detail)) })
-            }
-            None => Some(bus.listen(commands_wanted(detail))),
-        };
+        let mut listener = lock(&self.events);
+        *listener = self.server.spec.events.subscribe(detail, listener.take());
     }
 
     /// Returns the events received since the previous call.
@@ -114,7 +106,7 @@ impl LocalConsole {
         let mut taken = Vec::new();
         while taken.len() < MAX_EVENT_BATCH {
             match listener.receiver.try_recv() {
-                Ok(event) if listener.commands.is_none() && matches!(event.what, ClusterEventKind::Applied { .. }) => {}
+                Ok(event) if !listener.wants(&event) => {}
                 Ok(event) => taken.push(NodeEvent::Event((*event).clone())),
                 Err(TryRecvError::Lagged(count)) => taken.push(NodeEvent::Missed(count)),
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,

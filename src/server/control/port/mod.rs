@@ -9,7 +9,8 @@
 mod backup;
 mod console;
 mod dispatch;
-mod enforce;
+mod events;
+mod faults;
 mod handshake;
 mod local;
 mod outbox;
@@ -19,26 +20,18 @@ mod state;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::futures::Notified;
-use tokio::sync::{Notify, broadcast, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::audit::Audit;
-use super::journal::Journal;
 use super::live_tokens::LiveTokens;
-use super::protocol::{ControlReply, FollowDetail, Level, Member, NodeState, Precondition};
+use super::protocol::{ControlReply, Level, Member, NodeState, Precondition};
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
-use crate::model::event::{ClusterEvent, ClusterEventKind};
-use crate::model::milestones;
-use crate::model::milestones::JournalPart;
 use crate::model::operation::{ClockRate, LinkRule, Links};
 use crate::model::policy::ChaosKeys;
 use crate::model::refusal::Refused;
@@ -47,7 +40,7 @@ use crate::raft::{Index, MemberChange, NodeId};
 use crate::transport::admission::{HandshakeLimits, PendingHandshakes};
 use crate::transport::faults::Rules;
 use crate::transport::net::{self, BoxFuture, Net, Wire};
-use crate::util::sync::lock;
+pub use events::EventBus;
 pub use local::LocalConsole;
 pub use reply::ReplyTo;
 pub use state::ServerState;
@@ -129,146 +122,11 @@ pub struct LeasedDisk {
     pub is_full: bool,
 }
 
-/// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.
-#[derive(Clone, Debug)]
-pub struct EventBus(Arc<Subscribers>);
-
-#[derive(Debug)]
-struct Subscribers {
-    sender: broadcast::Sender<Arc<ClusterEvent>>,
-    number: AtomicU64,
-    /// Each subscriber to command events holds a clone of this `Arc`, so the reference count shows
-    /// whether any such subscriber exists.
-    commands: Arc<()>,
-    /// The on-disk journal of important events, if the node has a data directory.
-    journal: Mutex<Option<Journal>>,
-    /// Notified when the node gains or loses leadership, or follows a different leader.
-    leadership: Notify,
-}
-
-impl Default for EventBus {
-    fn default() -> Self {
-        let sender = broadcast::channel(EVENT_BUFFER_CAPACITY).0;
-        Self(Arc::new(Subscribers {
-            sender,
-            number: AtomicU64::new(0),
-            commands: Arc::default(),
-            journal: Mutex::default(),
-            leadership: Notify::new(),
-        }))
-    }
-}
-
-impl EventBus {
-    /// Broadcasts an event to all subscribers without blocking.
-    pub fn emit(&self, at_us: u64, what: ClusterEventKind) {
-        if milestones::is_milestone(&what) {
-            self.write_journal(at_us, what.clone(), false);
-        }
-        let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
-        // Sending fails if there are no subscribers, which is fine.
-        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us, what }));
-    }
-
-    /// Sends the node's state to consoles immediately. Call this after the node has published a
-    /// report with a new role or leader.
-    pub fn notify_leadership_change(&self) {
-        self.0.leadership.notify_waiters();
-    }
-
-    /// Completes at the next [`notify_leadership_change`](Self::notify_leadership_change) after
-    /// this call.
-    fn next_leadership(&self) -> Notified<'_> {
-        self.0.leadership.notified()
-    }
-
-    /// Opens or creates the journal in the node's data directory, unless it is already open.
-    pub fn open_journal(&self, node: NodeId, dir: &Path) {
-        let mut journal = lock(&self.0.journal);
-        if journal.is_none() {
-            match Journal::open(node, dir) {
-                Ok(opened) => *journal = Some(opened),
-                Err(error) => tracing::warn!(%node, %error, "the milestone journal is disabled"),
-            }
-        }
-    }
-
-    /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
-    /// end of the node's run.
-    pub fn write_journal(&self, at_us: u64, what: ClusterEventKind, last: bool) {
-        if let Some(journal) = &*lock(&self.0.journal) {
-            journal.record(at_us, what, last);
-        }
-    }
-
-    /// Waits until all queued journal entries are written, and closes the journal.
-    pub fn close_journal(&self) {
-        let journal = lock(&self.0.journal).take();
-        if let Some(journal) = journal {
-            journal.close();
-        }
-    }
-
-    /// Returns an alarm message if the journal currently cannot be written.
-    #[must_use]
-    pub fn journal_alarm(&self) -> Option<String> {
-        lock(&self.0.journal).as_ref()?.alarm()
-    }
-
-    /// Requests the newest journal entries. Returns `None` if there is no journal.
-    fn journal(&self) -> Option<oneshot::Receiver<JournalPart>> {
-        lock(&self.0.journal).as_ref().map(Journal::read)
-    }
-
-    #[must_use]
-    pub fn has_subscribers(&self) -> bool {
-        self.0.sender.receiver_count() > 0
-    }
-
-    /// Returns whether any subscriber wants an event for each applied command.
-    #[must_use]
-    pub fn wants_commands(&self) -> bool {
-        Arc::strong_count(&self.0.commands) > 1
-    }
-
-    /// Returns a closure that calls [`wants_commands`](Self::wants_commands).
-    #[must_use]
-    pub fn commands_wanted(&self) -> Box<dyn Fn() -> bool + Send> {
-        let bus = self.clone();
-        Box::new(move || bus.wants_commands())
-    }
-
-    fn listen(&self, commands: bool) -> Listener {
-        Listener { receiver: self.0.sender.subscribe(), commands: self.commands(commands) }
-    }
-
-    fn commands(&self, wanted: bool) -> Option<Arc<()>> {
-        wanted.then(|| Arc::clone(&self.0.commands))
-    }
-}
-
-/// A subscription to an [`EventBus`].
-struct Listener {
-    receiver: broadcast::Receiver<Arc<ClusterEvent>>,
-    /// Set if the subscriber wants an event for each applied command.
-    commands: Option<Arc<()>>,
-}
-
-/// Returns whether the level of detail includes events.
-const fn events_wanted(detail: FollowDetail) -> bool {
-    matches!(detail, FollowDetail::Events { .. } | FollowDetail::Everything { .. })
-}
-
-/// Returns whether the level of detail includes an event for each applied command.
-const fn commands_wanted(detail: FollowDetail) -> bool {
-    matches!(detail, FollowDetail::Everything { .. })
-}
-
 /// A function that performs the TLS handshake on an accepted connection.
 pub type TlsAcceptor = Arc<dyn Fn(Wire) -> BoxFuture<'static, io::Result<Wire>> + Send + Sync>;
 
 /// The configuration of a control server.
-pub struct ServerSpec {
+pub struct ControlConfig {
     pub node: Arc<dyn NodeService>,
     pub id: NodeId,
     pub cluster: u128,
@@ -297,7 +155,7 @@ pub struct ControlServer {
 
 impl ControlServer {
     /// Binds to `address` and starts serving.
-    pub async fn start(net: Arc<dyn Net>, address: String, spec: ServerSpec) -> io::Result<Self> {
+    pub async fn start(net: Arc<dyn Net>, address: String, spec: ControlConfig) -> io::Result<Self> {
         let listener = net.listen(&address).await?;
         let address = listener.address();
         Ok(Self { address, task: tokio::spawn(serve(listener, ServerState::new(spec))).abort_handle() })
@@ -327,7 +185,7 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
             accepted = listener.accept() => match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::debug!(%error, "a console could not be let in");
+                    tracing::debug!(%error, "cannot accept a console connection");
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                     continue;
                 }

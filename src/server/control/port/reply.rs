@@ -69,7 +69,7 @@ impl Drop for Waiter {
 }
 
 /// A reply, with the session and number of the request that it answers.
-pub(super) struct Settled {
+pub(super) struct CompletedRequest {
     session: u128,
     number: u64,
     reply: ControlReply,
@@ -79,7 +79,7 @@ enum Destination {
     /// The reply to a read, which is sent directly and not stored.
     Direct(Waiter),
     /// The reply to a command, which is stored in the session for deduplication.
-    Session { session: u128, number: u64, reply_tx: mpsc::UnboundedSender<Settled> },
+    Session { session: u128, number: u64, reply_tx: mpsc::UnboundedSender<CompletedRequest> },
 }
 
 /// The destination of the reply to a client request. If dropped without a reply, it reports that
@@ -104,7 +104,7 @@ impl ReplyTo {
             Some(Destination::Direct(waiter)) => waiter.reply(reply),
             Some(Destination::Session { session, number, reply_tx }) => {
                 // Sending only fails once the server has stopped, when no client is left.
-                let _ = reply_tx.send(Settled { session, number, reply });
+                let _ = reply_tx.send(CompletedRequest { session, number, reply });
             }
             None => {}
         }
@@ -126,8 +126,8 @@ impl ServerState {
     /// Creates the reply destination for a command. Must be called within a Tokio runtime.
     pub(super) fn reply_to(self: &Arc<Self>, session: u128, number: u64, budget: ByteBudget) -> ReplyTo {
         let reply_tx = self.reply_tx.get_or_init(|| {
-            let (reply_tx, settled) = mpsc::unbounded_channel();
-            tokio::spawn(settle(Arc::downgrade(self), settled));
+            let (reply_tx, completed) = mpsc::unbounded_channel();
+            tokio::spawn(complete_in_batches(Arc::downgrade(self), completed));
             reply_tx
         });
         ReplyTo {
@@ -137,10 +137,10 @@ impl ServerState {
     }
 
     /// Stores replies in their sessions, and sends them to the waiting clients.
-    fn settle_all(&self, settled: impl Iterator<Item = Settled>) {
+    fn complete_all(&self, completed: impl Iterator<Item = CompletedRequest>) {
         let mut deliveries = Vec::new();
         let mut inner = self.lock();
-        for Settled { session, number, reply } in settled {
+        for CompletedRequest { session, number, reply } in completed {
             if let Some(session) = inner.sessions.get_mut(&session) {
                 let waiting = session.requests.complete(number, reply.clone());
                 deliveries.extend(waiting.into_iter().flatten().map(|waiter| (waiter, reply.clone())));
@@ -152,15 +152,15 @@ impl ServerState {
         }
     }
 
-    pub(super) fn settle(&self, session: u128, number: u64, reply: ControlReply) {
-        self.settle_all(std::iter::once(Settled { session, number, reply }));
+    pub(super) fn complete(&self, session: u128, number: u64, reply: ControlReply) {
+        self.complete_all(std::iter::once(CompletedRequest { session, number, reply }));
     }
 }
 
-async fn settle(state: Weak<ServerState>, mut settled: mpsc::UnboundedReceiver<Settled>) {
+async fn complete_in_batches(state: Weak<ServerState>, mut completed: mpsc::UnboundedReceiver<CompletedRequest>) {
     let mut batch = Vec::new();
-    while settled.recv_many(&mut batch, MAX_BATCH).await > 0 {
+    while completed.recv_many(&mut batch, MAX_BATCH).await > 0 {
         let Some(state) = state.upgrade() else { return };
-        state.settle_all(batch.drain(..));
+        state.complete_all(batch.drain(..));
     }
 }

@@ -67,12 +67,12 @@ impl<W> Default for Requests<W> {
 
 impl<W> Requests<W> {
     /// Returns whether any request is in flight or has a cached reply.
-    pub(super) fn has_any(&self) -> bool {
+    pub(super) fn has_entries(&self) -> bool {
         !self.known.is_empty()
     }
 
     /// Returns whether the session has never made a request.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(super) fn is_unused(&self) -> bool {
         self.known.is_empty() && self.evicted_up_to == 0
     }
 

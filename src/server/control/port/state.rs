@@ -14,9 +14,9 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
 use super::backup::BackupStream;
-use super::reply::{Settled, Waiter};
+use super::reply::{CompletedRequest, Waiter};
 use super::requests::{REPLIES_MAX, Requests};
-use super::{CONSOLES_MAX, CONSOLES_PER_ADDRESS_MAX, HANDSHAKES_MAX, ServerSpec, is_local};
+use super::{CONSOLES_MAX, CONSOLES_PER_ADDRESS_MAX, ControlConfig, HANDSHAKES_MAX, is_local};
 use crate::model::operation::Access;
 use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
@@ -64,7 +64,7 @@ impl Inner {
     /// time may be in the past if the session still has a request in flight.
     pub(super) fn next_eviction_ms(&self) -> Option<u64> {
         let disconnected =
-            self.sessions.values().filter(|session| session.connections == 0 && session.requests.has_any());
+            self.sessions.values().filter(|session| session.connections == 0 && session.requests.has_entries());
         disconnected.map(|session| session.last_seen_ms + REPLY_RETENTION_MS).min()
     }
 
@@ -85,7 +85,7 @@ impl Inner {
 
 /// The part of a control server that all its connections share.
 pub struct ServerState {
-    pub(super) spec: ServerSpec,
+    pub(super) spec: ControlConfig,
     started: Instant,
     inner: Mutex<Inner>,
     /// Notified when the leases change or a connection closes.
@@ -93,7 +93,7 @@ pub struct ServerState {
     in_flight_bytes: AtomicU64,
     console_bytes: AtomicU64,
     /// The queue of command replies waiting to be stored in their sessions.
-    pub(super) reply_tx: OnceLock<mpsc::UnboundedSender<Settled>>,
+    pub(super) reply_tx: OnceLock<mpsc::UnboundedSender<CompletedRequest>>,
     /// The backup being downloaded, and the ID of the session that owns it.
     pub(super) backup: Mutex<Option<(u128, Arc<BackupStream>)>>,
 }
@@ -134,7 +134,7 @@ impl Drop for SessionGuard {
 impl ServerState {
     /// Creates the state of a server with no connections.
     #[must_use]
-    pub fn new(spec: ServerSpec) -> Arc<Self> {
+    pub fn new(spec: ControlConfig) -> Arc<Self> {
         let inner = Inner {
             sessions: BTreeMap::new(),
             addresses: BTreeMap::new(),
@@ -199,7 +199,7 @@ impl ServerState {
         }
         if !inner.sessions.contains_key(&session) && inner.sessions.len() >= SESSIONS_MAX {
             let disconnected = inner.sessions.iter().filter(|(_, session)| session.connections == 0);
-            let oldest = disconnected.min_by_key(|(_, session)| (!session.requests.is_empty(), session.last_seen_ms));
+            let oldest = disconnected.min_by_key(|(_, session)| (!session.requests.is_unused(), session.last_seen_ms));
             let Some(oldest) = oldest.map(|(id, _)| *id) else { return Err(Rejection::Full) };
             inner.sessions.remove(&oldest);
         }

@@ -1,17 +1,18 @@
-//! A group of child processes that cannot outlive this process, even if it is killed with SIGKILL.
+//! Child process groups, and this process's limit on open files.
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 
 /// A shell script that kills its process group when its standard input closes, which happens when
 /// this process dies. The script ignores SIGHUP, which the kernel sends to an orphaned group that
 /// has a stopped member.
 const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
-/// A process group whose members are all killed when this value is dropped.
+/// A process group whose members are all killed when this value is dropped or this process dies,
+/// even by SIGKILL.
 #[derive(Debug)]
 pub struct ProcessGroup(Child);
 
@@ -35,4 +36,23 @@ impl Drop for ProcessGroup {
         let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
         let _ = self.0.wait();
     }
+}
+
+/// The soft limits to try, in order. macOS reports an unlimited hard limit, but some versions
+/// reject a soft limit above 10,240.
+const OPEN_FILE_LIMITS: [u64; 2] = [65_536, 10_240];
+
+/// Raises the soft limit on open files as far as permitted, and returns the resulting limit.
+///
+/// The default on macOS is 256, while the store of a single node may keep 70 files open.
+pub fn raise_open_file_limit() -> u64 {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let current = current.unwrap_or(u64::MAX);
+    for target in OPEN_FILE_LIMITS {
+        let target = target.min(maximum.unwrap_or(u64::MAX));
+        if target > current && setrlimit(Resource::Nofile, Rlimit { current: Some(target), maximum }).is_ok() {
+            return target;
+        }
+    }
+    current
 }

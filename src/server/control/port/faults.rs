@@ -18,13 +18,13 @@ use crate::server::control::protocol::Fault;
 use crate::transport::faults::Rules;
 use crate::util::text::sanitize_str;
 
-/// How often the expiry task wakes: at least this often while a lease is live, and at most this
-/// often to free old replies.
+/// The polling interval of the task that expires fault leases and frees old replies. The task wakes
+/// sooner if a lease is due, and may sleep longer while there are no leases.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl ServerState {
     /// Activates or renews a fault.
-    pub(super) fn put_fault(&self, peer: &Peer, fault: Fault) -> Result<String, Refused> {
+    pub(super) fn activate_fault(&self, peer: &Peer, fault: Fault) -> Result<String, Refused> {
         let fault = with_text(fault);
         let members = self.members();
         let mut inner = self.lock();
@@ -92,9 +92,9 @@ impl ServerState {
 
     /// Applies the combined effect of all live leases to the node.
     fn apply_leases(&self) {
-        let clean = Rules::new(self.members(), self.spec.base_rules.base_delay_us());
+        let base_rules = Rules::new(self.members(), self.spec.base_rules.base_delay_us());
         let inner = self.lock();
-        let rules = inner.leases.rules(&clean);
+        let rules = inner.leases.rules(&base_rules);
         // Keep holding the lock, so that concurrent changes reach the node in order.
         let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), is_full: inner.leases.is_disk_full() };
         self.spec.node.set_faults(rules, disk, inner.leases.clock_rate());

@@ -1,0 +1,151 @@
+//! Delivers a node's events to subscribed consoles and to the journal.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, broadcast, oneshot};
+
+use super::EVENT_BUFFER_CAPACITY;
+use crate::model::event::{ClusterEvent, ClusterEventKind};
+use crate::model::milestones::{self, JournalPart};
+use crate::raft::NodeId;
+use crate::server::control::journal::Journal;
+use crate::server::control::protocol::FollowDetail;
+use crate::util::sync::lock;
+
+/// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.
+#[derive(Clone, Debug)]
+pub struct EventBus(Arc<Subscribers>);
+
+#[derive(Debug)]
+struct Subscribers {
+    sender: broadcast::Sender<Arc<ClusterEvent>>,
+    number: AtomicU64,
+    /// Each subscriber to command events holds a clone of this `Arc`, so the reference count shows
+    /// whether any such subscriber exists.
+    commands: Arc<()>,
+    /// The on-disk journal of important events, if the node has a data directory.
+    journal: Mutex<Option<Journal>>,
+    /// Notified when the node gains or loses leadership, or follows a different leader.
+    leadership: Notify,
+}
+
+impl Default for EventBus {
+    fn default() -> Self {
+        let sender = broadcast::channel(EVENT_BUFFER_CAPACITY).0;
+        Self(Arc::new(Subscribers {
+            sender,
+            number: AtomicU64::new(0),
+            commands: Arc::default(),
+            journal: Mutex::default(),
+            leadership: Notify::new(),
+        }))
+    }
+}
+
+impl EventBus {
+    /// Broadcasts an event to all subscribers without blocking.
+    pub fn emit(&self, at_us: u64, what: ClusterEventKind) {
+        if milestones::is_milestone(&what) {
+            self.write_journal(at_us, what.clone(), false);
+        }
+        let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
+        // Sending fails if there are no subscribers, which is fine.
+        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us, what }));
+    }
+
+    /// Sends the node's state to consoles immediately. Call this after the node has published a
+    /// report with a new role or leader.
+    pub fn notify_leadership_change(&self) {
+        self.0.leadership.notify_waiters();
+    }
+
+    /// Completes at the next [`notify_leadership_change`](Self::notify_leadership_change) after
+    /// this call.
+    pub(super) fn next_leadership(&self) -> Notified<'_> {
+        self.0.leadership.notified()
+    }
+
+    /// Opens or creates the journal in the node's data directory, unless it is already open.
+    pub fn open_journal(&self, node: NodeId, dir: &Path) {
+        let mut journal = lock(&self.0.journal);
+        if journal.is_none() {
+            match Journal::open(node, dir) {
+                Ok(opened) => *journal = Some(opened),
+                Err(error) => tracing::warn!(%node, %error, "the milestone journal is disabled"),
+            }
+        }
+    }
+
+    /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
+    /// end of the node's run.
+    pub fn write_journal(&self, at_us: u64, what: ClusterEventKind, last: bool) {
+        if let Some(journal) = &*lock(&self.0.journal) {
+            journal.record(at_us, what, last);
+        }
+    }
+
+    /// Waits until all queued journal entries are written, and closes the journal.
+    pub fn close_journal(&self) {
+        let journal = lock(&self.0.journal).take();
+        if let Some(journal) = journal {
+            journal.close();
+        }
+    }
+
+    /// Returns an alarm message if the journal currently cannot be written.
+    #[must_use]
+    pub fn journal_alarm(&self) -> Option<String> {
+        lock(&self.0.journal).as_ref()?.alarm()
+    }
+
+    /// Requests the newest journal entries. Returns `None` if there is no journal.
+    pub(super) fn journal(&self) -> Option<oneshot::Receiver<JournalPart>> {
+        lock(&self.0.journal).as_ref().map(Journal::read)
+    }
+
+    #[must_use]
+    pub fn has_subscribers(&self) -> bool {
+        self.0.sender.receiver_count() > 0
+    }
+
+    /// Returns whether any subscriber wants an event for each applied command.
+    #[must_use]
+    pub fn wants_commands(&self) -> bool {
+        Arc::strong_count(&self.0.commands) > 1
+    }
+
+    /// Returns a closure that calls [`wants_commands`](Self::wants_commands).
+    #[must_use]
+    pub fn commands_wanted(&self) -> Box<dyn Fn() -> bool + Send> {
+        let bus = self.clone();
+        Box::new(move || bus.wants_commands())
+    }
+
+    /// Subscribes at the given level of detail, or returns `None` if that level includes no events.
+    /// Any events queued for the `previous` subscription are kept.
+    pub(super) fn subscribe(&self, detail: FollowDetail, previous: Option<Listener>) -> Option<Listener> {
+        let commands = match detail {
+            FollowDetail::States { .. } => return None,
+            FollowDetail::Events { .. } => None,
+            FollowDetail::Everything { .. } => Some(Arc::clone(&self.0.commands)),
+        };
+        let receiver = previous.map_or_else(|| self.0.sender.subscribe(), |listener| listener.receiver);
+        Some(Listener { receiver, commands })
+    }
+}
+
+/// A subscription to an [`EventBus`].
+pub(super) struct Listener {
+    pub(super) receiver: broadcast::Receiver<Arc<ClusterEvent>>,
+    /// Set if the subscriber wants an event for each applied command.
+    commands: Option<Arc<()>>,
+}
+
+impl Listener {
+    pub(super) const fn wants(&self, event: &ClusterEvent) -> bool {
+        self.commands.is_some() || !matches!(event.what, ClusterEventKind::Applied { .. })
+    }
+}
