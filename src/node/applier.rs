@@ -21,26 +21,26 @@ const RESERVED_MAX: usize = 1_024;
 /// The replicated state, with the queries and entries that are waiting for it.
 pub struct Applier {
     state: ReplicatedState,
-    /// The generation of the state, which increases when a snapshot from the leader replaces it.
+    /// A counter that increases each time that a snapshot from the leader replaces the state.
     pub(super) generation: u64,
     /// The index of the last applied entry.
     applied: Index,
     queries: VecDeque<(Ticket, Bytes)>,
     /// Committed entries waiting to be applied. No batch is empty.
     batches: VecDeque<Batch>,
-    done: MachineResults,
+    results: MachineResults,
 }
 
 /// The query replies and applied entries that the state machine has produced.
 #[derive(Default)]
 pub(super) struct MachineResults {
-    pub(super) answers: Vec<(Ticket, ClientOutcome)>,
+    pub(super) query_replies: Vec<(Ticket, ClientOutcome)>,
     pub(super) applied: Vec<AppliedEntry>,
 }
 
 impl MachineResults {
     pub(super) fn is_empty(&self) -> bool {
-        self.answers.is_empty() && self.applied.is_empty()
+        self.query_replies.is_empty() && self.applied.is_empty()
     }
 }
 
@@ -63,7 +63,7 @@ impl Applier {
             applied,
             queries: VecDeque::new(),
             batches: VecDeque::new(),
-            done: MachineResults::default(),
+            results: MachineResults::default(),
         }
     }
 
@@ -96,14 +96,14 @@ impl Applier {
     /// Answers pending queries and then applies pending entries. Calls `has_time` before each item,
     /// and stops early if it returns false.
     pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
-        self.done.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
+        self.results.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {
             if let Some((ticket, query)) = self.queries.pop_front() {
                 let answer = self.answer(&query);
-                self.done.answers.push((ticket, answer));
+                self.results.query_replies.push((ticket, answer));
             } else if let Some(mut batch) = self.batches.pop_front() {
                 let applied = self.apply(&batch[0]);
-                self.done.applied.push(applied);
+                self.results.applied.push(applied);
                 batch.advance(1);
                 if !batch.is_empty() {
                     self.batches.push_front(batch);
@@ -113,7 +113,7 @@ impl Applier {
     }
 
     pub(super) fn take_results(&mut self) -> MachineResults {
-        std::mem::take(&mut self.done)
+        std::mem::take(&mut self.results)
     }
 
     /// Answers a query from the current state.
@@ -141,8 +141,8 @@ fn applied_at(position: LogPosition, reply: Bytes) -> ClientOutcome {
     ClientOutcome::Applied { position, reply }
 }
 
-/// Converts the result of a session entry into the client's outcome and the executed command, if
-/// any.
+/// Converts the result of a client session request into the reply for the client. Also returns the
+/// command if the state machine executed one.
 fn outcome_in_session(position: LogPosition, result: InSession) -> (ClientOutcome, Option<Bytes>) {
     let outcome = match result {
         InSession::Opened => applied_at(position, Bytes::new()),

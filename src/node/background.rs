@@ -1,16 +1,16 @@
 //! A node's background work: running a slow state machine, and writing, reading and restoring
 //! snapshots.
 //!
-//! A slow state machine gets its own thread. It runs there for at most [`TIME_SLICE`], or for one
-//! command if that takes longer, and then returns to the node, so reads and snapshots wait no
-//! longer than that. All other work runs on tokio's blocking threads. Every result reaches the node
-//! as an input.
+//! A slow state machine gets its own thread. After each [`TIME_SLICE`], the thread finishes its
+//! current command and hands the state machine back to the node, so that reads and snapshots can
+//! proceed. All other work runs on tokio's blocking threads. Every result reaches the node as an
+//! input.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc as threads;
+use std::sync::mpsc as std_mpsc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -18,22 +18,22 @@ use tokio::sync::mpsc;
 
 use super::driver::MachineFactory;
 use super::opening::rebuild;
-use super::paced::Pacer;
+use super::snapshot_throttle::SnapshotThrottle;
 use super::{Applier, NodeInput, read_chunk};
 use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
 use crate::storage::{Snapshots, StorageError};
 
-/// How long the state machine keeps starting commands on its background thread before it is handed
-/// back to the node. This is much longer than the handoff takes, but too short for clients to
-/// notice.
+/// How long the state machine runs on its background thread before it is handed back to the node. A
+/// command in progress is always finished. The value is much longer than the handoff takes, but too
+/// short for clients to notice.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// How long a stopping node waits for the state machine to finish its current command.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Result of background work.
-pub(super) enum Job {
+pub(super) enum JobResult {
     Input(NodeInput),
     Failed(StorageError),
     /// The state machine panicked with this message.
@@ -45,52 +45,60 @@ pub(super) struct Background {
     name: String,
     snapshots: Arc<dyn Snapshots>,
     factory: MachineFactory,
-    done: mpsc::UnboundedSender<Job>,
+    result_sender: mpsc::UnboundedSender<JobResult>,
     /// The state machine's thread, which is spawned on first use.
-    machine: Option<(threads::Sender<Box<Applier>>, JoinHandle<()>)>,
+    machine_thread: Option<(std_mpsc::Sender<Box<Applier>>, JoinHandle<()>)>,
     is_stopping: Arc<AtomicBool>,
-    pub(super) pacer: Pacer,
+    pub(super) throttle: SnapshotThrottle,
 }
 
 impl Background {
-    /// Creates the background worker of the named node. Results are sent to `done`.
+    /// Creates the background worker of the named node. Results are sent to `result_sender`.
     pub(super) fn new(
         name: String,
         snapshots: Arc<dyn Snapshots>,
         factory: MachineFactory,
-        done: mpsc::UnboundedSender<Job>,
+        result_sender: mpsc::UnboundedSender<JobResult>,
     ) -> Self {
-        Self { name, snapshots, factory, done, machine: None, is_stopping: Arc::default(), pacer: Pacer::default() }
+        Self {
+            name,
+            snapshots,
+            factory,
+            result_sender,
+            machine_thread: None,
+            is_stopping: Arc::default(),
+            throttle: SnapshotThrottle::default(),
+        }
     }
 
     /// Sends the state machine to its thread, to run one time slice.
-    pub(super) fn work(&mut self, machine: Box<Applier>) {
-        if self.machine.is_none() {
-            let (queue, machines) = threads::channel();
-            let done = self.done.clone();
+    pub(super) fn run_machine(&mut self, machine: Box<Applier>) {
+        if self.machine_thread.is_none() {
+            let (queue, machines) = std_mpsc::channel();
+            let result_sender = self.result_sender.clone();
             let is_stopping = Arc::clone(&self.is_stopping);
             let thread = std::thread::Builder::new().name(format!("{}-machine", self.name));
             let work = move || {
-                machines.iter().all(|machine| work(machine, &is_stopping, &done));
+                machines.iter().all(|machine| run_time_slice(machine, &is_stopping, &result_sender));
             };
             match thread.spawn(work) {
-                Ok(thread) => self.machine = Some((queue, thread)),
+                Ok(thread) => self.machine_thread = Some((queue, thread)),
                 Err(error) => {
-                    let _ = self.done.send(Job::Panicked(format!("cannot start a thread: {error}")));
+                    let _ = self.result_sender.send(JobResult::Panicked(format!("cannot start a thread: {error}")));
                 }
             }
         }
-        if let Some((queue, _)) = &self.machine {
+        if let Some((queue, _)) = &self.machine_thread {
             // If the thread has exited, it has already reported the reason.
             let _ = queue.send(machine);
         }
     }
 
-    /// Writes a snapshot.
+    /// Writes a snapshot file on a blocking thread.
     pub(super) fn take_snapshot(&self, request: SnapshotRequest, digest: Digest, frozen: Frozen) {
         let snapshots = Arc::clone(&self.snapshots);
-        let frozen = self.pacer.paced(frozen);
-        self.run(move || {
+        let frozen = self.throttle.wrap(frozen);
+        self.spawn_blocking(move || {
             let (size_bytes, checksum) = snapshots.write(request.last, frozen)?;
             let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
             let meta = SnapshotMeta { last, chain, configuration, proposed_at_us, digest, size_bytes, checksum };
@@ -102,27 +110,27 @@ impl Background {
     pub(super) fn restore(&self, meta: SnapshotMeta) {
         let snapshots = Arc::clone(&self.snapshots);
         let factory = Arc::clone(&self.factory);
-        let done = self.done.clone();
+        let result_sender = self.result_sender.clone();
         tokio::spawn(async move {
-            let job = match rebuild(snapshots, meta.clone(), factory).await {
-                Ok(state) => Job::Input(NodeInput::Restored { meta, state }),
-                Err(error) => Job::Failed(error),
+            let result = match rebuild(snapshots, meta.clone(), factory).await {
+                Ok(state) => JobResult::Input(NodeInput::Restored { meta, state }),
+                Err(error) => JobResult::Failed(error),
             };
-            let _ = done.send(job);
+            let _ = result_sender.send(result);
         });
     }
 
     /// Reads a snapshot chunk for a follower.
     pub(super) fn read_chunk(&self, request: ChunkRequest) {
         let snapshots = Arc::clone(&self.snapshots);
-        self.run(move || Ok(read_chunk(&*snapshots, request)));
+        self.spawn_blocking(move || Ok(read_chunk(&*snapshots, request)));
     }
 
-    fn run(&self, work: impl FnOnce() -> Result<NodeInput, StorageError> + Send + 'static) {
-        let done = self.done.clone();
+    fn spawn_blocking(&self, work: impl FnOnce() -> Result<NodeInput, StorageError> + Send + 'static) {
+        let result_sender = self.result_sender.clone();
         tokio::task::spawn_blocking(move || {
-            let job = work().map_or_else(Job::Failed, Job::Input);
-            let _ = done.send(job);
+            let result = work().map_or_else(JobResult::Failed, JobResult::Input);
+            let _ = result_sender.send(result);
         });
     }
 
@@ -130,7 +138,7 @@ impl Background {
     /// the thread is abandoned, which is safe because the thread can no longer affect the node.
     pub(super) async fn stop(self) {
         self.is_stopping.store(true, Ordering::Relaxed);
-        if let Some((queue, thread)) = self.machine {
+        if let Some((queue, thread)) = self.machine_thread {
             drop(queue);
             let _ = tokio::time::timeout(STOP_TIMEOUT, join(Some(thread))).await;
         }
@@ -146,19 +154,23 @@ pub(super) async fn join(thread: Option<JoinHandle<()>>) {
 }
 
 /// Runs one time slice of the state machine. Returns false if the thread should exit.
-fn work(mut machine: Box<Applier>, is_stopping: &AtomicBool, done: &mpsc::UnboundedSender<Job>) -> bool {
+fn run_time_slice(
+    mut machine: Box<Applier>,
+    is_stopping: &AtomicBool,
+    result_sender: &mpsc::UnboundedSender<JobResult>,
+) -> bool {
     let started = Instant::now();
     let mut is_first = true;
     let has_time = &mut || {
         let has_time = std::mem::take(&mut is_first) || started.elapsed() < TIME_SLICE;
         has_time && !is_stopping.load(Ordering::Relaxed)
     };
-    let job = match catch_unwind(AssertUnwindSafe(|| machine.work(has_time))) {
-        Ok(()) => Job::Input(NodeInput::Worked(machine)),
-        Err(panic) => Job::Panicked(panic_message(&*panic).to_owned()),
+    let result = match catch_unwind(AssertUnwindSafe(|| machine.work(has_time))) {
+        Ok(()) => JobResult::Input(NodeInput::Worked(machine)),
+        Err(panic) => JobResult::Panicked(panic_message(&*panic).to_owned()),
     };
-    let has_panicked = matches!(job, Job::Panicked(_));
-    done.send(job).is_ok() && !has_panicked
+    let has_panicked = matches!(result, JobResult::Panicked(_));
+    result_sender.send(result).is_ok() && !has_panicked
 }
 
 /// Extracts the message from a panic payload.

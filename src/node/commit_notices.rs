@@ -14,21 +14,22 @@ use crate::raft::{Envelope, Index, Message, NodeId, Term};
 
 /// The messages sent or held for one peer in the current tick.
 #[derive(Debug, Default)]
-struct Sent {
+struct PeerState {
     /// The last AppendEntries for this peer, as `((term, stream, round), commit index)`.
     last: Option<((Term, u64, u64), Index)>,
-    has_notice: bool,
+    has_sent_notice: bool,
     held: Option<Envelope>,
 }
 
-/// The commit notices that a leader is holding back, per peer.
+/// The commit index updates that a leader is delaying until the next tick, per peer.
 #[derive(Debug, Default)]
-pub(super) struct CommitNotices(BTreeMap<NodeId, Sent>);
+pub(super) struct CommitNotices(BTreeMap<NodeId, PeerState>);
 
 impl CommitNotices {
-    /// Sends a message, or holds it until the next tick if it only announces a new commit index and
-    /// such a message was already sent in this tick.
-    pub(super) fn pass(&mut self, envelope: Envelope, mut send: impl FnMut(Envelope)) {
+    /// Sends a message immediately, unless it is an empty AppendEntries that only advances the
+    /// commit index. Only one such update per peer and tick is sent at once, and later ones are
+    /// held until the next tick.
+    pub(super) fn send_or_hold(&mut self, envelope: Envelope, mut send: impl FnMut(Envelope)) {
         let Message::AppendEntries(append) = &envelope.message else {
             // Send any held commit index update first. This message may answer a follower's read
             // request, and the follower needs the commit index to serve the read.
@@ -37,10 +38,10 @@ impl CommitNotices {
         };
         let sent = self.0.entry(envelope.to).or_default();
         let series = (envelope.term, append.stream, append.round);
-        let before = sent.last.replace((series, append.commit));
-        let is_notice =
-            append.entries.is_empty() && before.is_some_and(|(of, commit)| of == series && commit < append.commit);
-        if is_notice && std::mem::replace(&mut sent.has_notice, true) {
+        let previous = sent.last.replace((series, append.commit));
+        let is_notice = append.entries.is_empty()
+            && previous.is_some_and(|(last_series, commit)| last_series == series && commit < append.commit);
+        if is_notice && std::mem::replace(&mut sent.has_sent_notice, true) {
             sent.held = Some(envelope);
         } else {
             sent.held = None;
@@ -75,15 +76,15 @@ mod tests {
         Envelope { from: NodeId(1), to: NodeId(2), term: Term(1), epoch: Epoch(1), number: 1, message }
     }
 
-    /// Returns two lists of indexes into `all`: the messages sent immediately, and those sent on
-    /// the next tick.
-    fn sent(all: &[Envelope]) -> [Vec<usize>; 2] {
-        let position = |envelope| all.iter().position(|one| *one == envelope).expect("only inputs should be sent");
+    /// Returns two lists of indexes into `messages`: those sent immediately, and those sent on the
+    /// next tick.
+    fn sent(messages: &[Envelope]) -> [Vec<usize>; 2] {
+        let position = |envelope| messages.iter().position(|one| *one == envelope).expect("only inputs should be sent");
         let mut notices = CommitNotices::default();
         let mut now = Vec::new();
         let mut later = Vec::new();
-        for envelope in all {
-            notices.pass(envelope.clone(), |envelope| now.push(position(envelope)));
+        for envelope in messages {
+            notices.send_or_hold(envelope.clone(), |envelope| now.push(position(envelope)));
         }
         notices.release(|envelope| later.push(position(envelope)));
         [now, later]

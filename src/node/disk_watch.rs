@@ -14,11 +14,12 @@ use tokio::time::Instant;
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// A disk that completes no pending write for this long is considered failed.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
-/// At most this much of the gap between two disk checks counts as a disk stall. A longer gap means
-/// that the process was paused.
+/// The most stall time that a single disk check can add. A longer gap between two checks means that
+/// this process was paused, which is not the disk's fault.
 const CHECK_GAP_MAX: Duration = Duration::from_millis(500);
 
-/// Returns an alarm text if the oldest pending write, of the given age, has waited too long.
+/// Returns an alarm text if the disk is slow. `age` is how long the oldest pending write has
+/// waited.
 pub(crate) fn slow_disk(age: Duration) -> Option<String> {
     (age >= SLOW_AFTER)
         .then(|| format!("the disk is slow or stalled: a write has been waiting for {} s", age.as_secs()))

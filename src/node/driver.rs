@@ -1,5 +1,5 @@
-//! The tokio task that drives a node. Each turn processes all ticks, messages, disk replies and
-//! client requests that are ready.
+//! The tokio task that drives a node. Each iteration of its loop processes all ticks, messages,
+//! disk replies and client requests that are ready.
 //!
 //! Ticks never wait for the disk: writes go to the writer thread and snapshots to background
 //! threads, and their results come back as inputs. While the cluster clock is stopped, all inputs
@@ -16,19 +16,20 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Sleep};
 
-use super::background::{Background, Job, join, panic_message};
+use super::background::{Background, JobResult, join, panic_message};
 use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
 pub use super::halt_reason::HaltReason;
-pub use super::handle::{Ended, Handle, Observed, Report, Stop};
+pub use super::handle::{
+    ClientRequest, Ended, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder, Stop,
+};
 use super::meters::Metrics;
 use super::opening::Opened;
-pub use super::requests::{ClientRequest, PendingRequest, PendingTransfer, Responder};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
 use super::writer::{self, DiskReply, OpenStore, Writer};
-use super::{FrozenState, Node, NodeInput, NodeOutput};
+use super::{ClientOutcome, FrozenState, Node, NodeInput, NodeOutput};
 use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
 use crate::raft::{
@@ -56,8 +57,8 @@ const HUNG_WRITER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the alarm about a damaged snapshot file lasts after the file was replaced.
 const DAMAGE_ALARM_TTL: Duration = Duration::from_hours(1);
 
-/// Disk writes slower than this are reported. The value is the shortest time that a node waits
-/// after a heartbeat before it starts an election.
+/// Disk writes slower than this are reported. The value is the shortest delay of a heartbeat that
+/// can trigger an election.
 const SLOW_WRITE_US: u64 = 250_000;
 
 /// The minimum real time between two reports of a slow write.
@@ -69,19 +70,20 @@ pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(33);
 /// Creates an empty state machine.
 pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 
-/// Ticks longer than this, in microseconds of real time, are slow enough for a user to see
-/// individually.
+/// When the clock is slowed so that a tick takes longer than this in real time, users can see
+/// individual ticks in the console.
 const VISIBLE_TICK_US: u64 = 50_000;
 
 /// Everything that a node needs to run.
 pub struct NodeSpec {
     /// Node id, members and protocol settings.
     pub options: Options,
-    /// Facts about the node's earlier runs that are kept outside its store.
+    /// What the node remembers from before its restart in addition to its Raft state, such as
+    /// whether it has ever contacted a peer.
     pub remembered: Remembered,
     /// Seed of the random election timeouts.
     pub seed: u64,
-    /// Ticks after which a waiting client is answered with an unknown outcome.
+    /// The number of ticks after which a client request times out with an unknown outcome.
     pub client_timeout_ticks: u64,
     /// Opens the node's store, on the writer thread.
     pub open: OpenStore,
@@ -100,7 +102,7 @@ pub struct NodeSpec {
     /// Decides whether a command applied at the given cluster time (in microseconds) is sent to the
     /// observer.
     pub wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
-    /// Status reports include the newest log entries only while the last log index is at most this.
+    /// Status reports include the newest log entries until the log grows past this index.
     pub reports_tail_until: Index,
     /// Counts the notifications dropped because the observer's queue was full.
     pub dropped: Arc<AtomicU64>,
@@ -115,20 +117,21 @@ pub fn start<A: Responder>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
     let (transfers, transfer_requests) = mpsc::channel(16);
     let (report, reports) = watch::channel(None);
-    let (stop, stopped) = oneshot::channel();
-    let ended = tokio::spawn(run_node(spec, (incoming, transfer_requests), report, stopped));
+    let (stop, stop_request) = oneshot::channel();
+    let ended = tokio::spawn(run_node(spec, incoming, transfer_requests, report, stop_request));
     Handle { requests, transfers, report: reports, ended, stop: Some(stop) }
 }
 
 async fn run_node<A: Responder>(
     spec: NodeSpec,
-    (requests, transfers): (mpsc::Receiver<PendingRequest<A>>, mpsc::Receiver<PendingTransfer>),
+    requests: mpsc::Receiver<PendingRequest<A>>,
+    transfers: mpsc::Receiver<PendingTransfer>,
     report: watch::Sender<Option<Arc<Report>>>,
-    mut stopped: oneshot::Receiver<Stop>,
+    mut stop_request: oneshot::Receiver<Stop>,
 ) -> Ended {
-    let (answers, mut disk) = mpsc::unbounded_channel();
+    let (disk_sender, mut disk_replies) = mpsc::unbounded_channel();
     let name = format!("{}-writer", spec.options.id);
-    let writer = match Writer::start(name, spec.open, spec.disk_faults, answers) {
+    let writer = match Writer::start(name, spec.open, spec.disk_faults, disk_sender) {
         Ok(writer) => writer,
         Err(error) => {
             return Ended::Halted {
@@ -137,23 +140,27 @@ async fn run_node<A: Responder>(
             };
         }
     };
-    let opened = match Opened::wait_for(&mut disk, &mut stopped, &spec.options, spec.remembered, &spec.machine).await {
-        Ok(opened) => opened,
-        Err(ended) => {
-            join(writer.crash()).await;
-            return ended;
-        }
-    };
+    let opened =
+        match Opened::wait_for(&mut disk_replies, &mut stop_request, &spec.options, spec.remembered, &spec.machine)
+            .await
+        {
+            Ok(opened) => opened,
+            Err(ended) => {
+                join(writer.crash()).await;
+                return ended;
+            }
+        };
     let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
     let epoch = recovered.epoch;
     let id = spec.options.id;
     let now_us = spec.clock.now_us();
     let tracer = spec.trace.map(|sink| Tracer::boot(sink, now_us, &spec.options.configuration, &recovered));
-    // Mix in the epoch, so that each restart gets different election timeouts.
+    // Mix the node's start count into the seed, so that each restart gets different election
+    // timeouts.
     let seed = spec.seed.wrapping_add(epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let is_quick = state.machine().is_quick();
     let node = Node::new(Raft::resume(spec.options, recovered, remembered, seed), state, spec.client_timeout_ticks);
-    let (done, jobs) = mpsc::unbounded_channel();
+    let (result_sender, job_results) = mpsc::unbounded_channel();
     let mut driver = Driver {
         id,
         node,
@@ -162,26 +169,23 @@ async fn run_node<A: Responder>(
         ticker: Ticker::new(now_us),
         clock: spec.clock,
         link: (spec.connect)(epoch, store),
-        background: Background::new(id.to_string(), snapshots, spec.machine, done),
+        background: Background::new(id.to_string(), snapshots, spec.machine, result_sender),
         writer,
         store_notes: StoreNotes::default(),
-        disk,
+        disk_replies,
         requests,
         transfers,
-        jobs,
+        job_results,
         observer: spec.observer,
         wants_commands: spec.wants_commands,
         reports_tail_until: spec.reports_tail_until,
         last_command: None,
         notices: CommitNotices::default(),
         dropped: spec.dropped,
-        clients: QueueMap::default(),
-        backups: Vec::new(),
-        transfer_replies: BTreeMap::new(),
-        tickets: 0,
+        responders: Responders::new(),
         report,
         reported_at: None,
-        unreported: false,
+        has_unreported_changes: false,
         notes,
         tracer,
         disk_watch: DiskWatch::new(Instant::now()),
@@ -189,24 +193,24 @@ async fn run_node<A: Responder>(
         snapshot_damaged: None,
         versions: spec.versions,
     };
-    let end = driver.run(&spec.idle_timer, &mut stopped).await;
+    let exit = driver.run(&spec.idle_timer, &mut stop_request).await;
     driver.release_notices();
-    driver.publish_last(&end);
-    driver.close(end).await
+    driver.publish_final(&exit);
+    driver.close(exit).await
 }
 
 enum ExitReason {
     Requested(Stop),
     Halted(String, HaltReason),
     /// The disk is hung, so the writer thread will not exit either.
-    DiskDead,
+    DiskHung,
 }
 
-fn done_input(job: Job) -> Result<NodeInput, ExitReason> {
+fn job_input(job: JobResult) -> Result<NodeInput, ExitReason> {
     match job {
-        Job::Input(input) => Ok(input),
-        Job::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
-        Job::Panicked(message) => Err(failed_assertion(&message)),
+        JobResult::Input(input) => Ok(input),
+        JobResult::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
+        JobResult::Panicked(message) => Err(failed_assertion(&message)),
     }
 }
 
@@ -231,25 +235,19 @@ struct Driver<A> {
     background: Background,
     writer: Writer,
     store_notes: StoreNotes,
-    disk: mpsc::UnboundedReceiver<DiskReply>,
+    disk_replies: mpsc::UnboundedReceiver<DiskReply>,
     requests: mpsc::Receiver<PendingRequest<A>>,
     transfers: mpsc::Receiver<PendingTransfer>,
-    jobs: mpsc::UnboundedReceiver<Job>,
+    job_results: mpsc::UnboundedReceiver<JobResult>,
     observer: mpsc::Sender<Observed>,
     wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
     reports_tail_until: Index,
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
-    clients: QueueMap<Ticket, A>,
-    /// Clients that are waiting for a point-in-time copy of the state.
-    backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
-    /// The reply channels of pending leadership transfers.
-    transfer_replies: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
-    tickets: u64,
+    responders: Responders<A>,
     report: watch::Sender<Option<Arc<Report>>>,
     reported_at: Option<Instant>,
-    /// The node has changed since the last report.
-    unreported: bool,
+    has_unreported_changes: bool,
     notes: Arc<[String]>,
     tracer: Option<Tracer>,
     disk_watch: DiskWatch,
@@ -261,11 +259,11 @@ struct Driver<A> {
 }
 
 impl<A: Responder> Driver<A> {
-    async fn run(&mut self, idle_timer: &Timer, stopped: &mut oneshot::Receiver<Stop>) -> ExitReason {
+    async fn run(&mut self, idle_timer: &Timer, stop_request: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
         // Run the node once without inputs, so that it reports what was found on disk.
-        if let Err(end) = self.turn(self.clock.now_us(), &mut inputs) {
-            return end;
+        if let Err(exit) = self.turn(self.clock.now_us(), &mut inputs) {
+            return exit;
         }
         // Reuse both timers, because creating one costs about as much as a short iteration of this
         // loop.
@@ -276,17 +274,17 @@ impl<A: Responder> Driver<A> {
         let mut tick_due = pin!(sleep(false, wake_at_us));
         let mut report_due = pin!(tokio::time::sleep(REPORT_INTERVAL));
         loop {
-            if self.unreported && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            if self.has_unreported_changes && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 self.publish();
             }
             if clock.is_stopped() {
-                if self.unreported {
+                if self.has_unreported_changes {
                     self.publish();
                 }
                 // While the clock is stopped only a request to stop is handled.
                 tokio::select! {
                     biased;
-                    how = &mut *stopped => return ExitReason::Requested(how.unwrap_or(Stop::Crash)),
+                    mode = &mut *stop_request => return ExitReason::Requested(mode.unwrap_or(Stop::Crash)),
                     () = clock.running() => {}
                 }
             }
@@ -297,46 +295,46 @@ impl<A: Responder> Driver<A> {
                 let wants_report = self.set_report_timer(report_due.as_mut());
                 tokio::select! {
                     biased;
-                    how = &mut *stopped => return ExitReason::Requested(how.unwrap_or(Stop::Crash)),
+                    mode = &mut *stop_request => return ExitReason::Requested(mode.unwrap_or(Stop::Crash)),
                     () = &mut tick_due => tick_due.set(sleep(false, wake_at_us)),
                     // Wake up to report the last change, even if no further input arrives.
                     () = &mut report_due, if wants_report => continue,
-                    Some(answer) = self.disk.recv() => match self.disk_input(answer) {
+                    Some(reply) = self.disk_replies.recv() => match self.disk_input(reply) {
                         Ok(input) => inputs.push(input),
-                        Err(end) => return end,
+                        Err(exit) => return exit,
                     },
-                    Some(job) = self.jobs.recv() => match done_input(job) {
+                    Some(job) = self.job_results.recv() => match job_input(job) {
                         Ok(input) => inputs.push(input),
-                        Err(end) => return end,
+                        Err(exit) => return exit,
                     },
                     Some(envelope) = self.link.incoming.recv() => inputs.push(NodeInput::Receive(envelope)),
-                    Some(request) = self.requests.recv() => inputs.extend(self.accept(request)),
-                    Some(transfer) = self.transfers.recv() => inputs.push(self.accept_transfer(transfer)),
+                    Some(request) = self.requests.recv() => inputs.extend(self.accept_request(request)),
+                    Some(transfer) = self.transfers.recv() => inputs.push(self.responders.add_transfer(transfer)),
                 }
                 if self.clock.is_stopped() {
                     continue;
                 }
             }
-            if let Err(end) = self.process_ready(&mut inputs) {
-                return end;
+            if let Err(exit) = self.process_ready(&mut inputs) {
+                return exit;
             }
         }
     }
 
-    /// Returns the next wake-up time. While the cluster clock is slowed down, idle nodes also wake
-    /// on every second tick, so that users see all nodes' timers advance together.
+    /// Returns the next wake-up time. When the cluster runs in slow motion, an idle node wakes at
+    /// least every two ticks, so that the console shows all nodes' timers advancing together.
     fn wake_at_us(&mut self) -> u64 {
         let tick_us = self.clock.real_us(TICK_US);
         let due_us = self.ticker.wake_at_us(|| if tick_us > VISIBLE_TICK_US { 0 } else { self.node.idle_ticks() });
-        let is_watched = self.ticker.is_idle() && tick_us > TICK_US;
-        if is_watched { due_us.min((self.clock.now_us() + 1).next_multiple_of(2 * TICK_US)) } else { due_us }
+        let is_slowed_and_idle = self.ticker.is_idle() && tick_us > TICK_US;
+        if is_slowed_and_idle { due_us.min((self.clock.now_us() + 1).next_multiple_of(2 * TICK_US)) } else { due_us }
     }
 
     /// Arms the status report timer if there is an unreported change, and returns whether it was
-    /// armed. An idle node skips the timer and reports on its next wake-up, unless the clock is so
-    /// slow that users would notice the delay.
+    /// armed. An idle node normally skips the timer, because it reports on its next wake-up anyway.
+    /// In very slow motion that delay would be visible, so idle nodes use the timer too.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
-        if !self.unreported || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
+        if !self.has_unreported_changes || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
             return false;
         }
         if let Some(due) = self.reported_at.map(|at| at + REPORT_INTERVAL).filter(|due| *due != timer.deadline()) {
@@ -350,13 +348,13 @@ impl<A: Responder> Driver<A> {
     fn process_ready(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         self.drain(inputs)?;
         if self.disk_watch.is_dead(Instant::now()) {
-            return Err(ExitReason::DiskDead);
+            return Err(ExitReason::DiskHung);
         }
         let now_us = self.clock.now_us();
         if self.ticker.begins_idle_second(now_us) {
             self.clock.notify_idle_second();
         }
-        while let Some(at_us) = self.ticker.slept_through(now_us) {
+        while let Some(at_us) = self.ticker.take_skipped(now_us) {
             self.turn(at_us, &mut self.tick().collect())?;
         }
         if let Some(late_us) = self.ticker.take_due(now_us) {
@@ -371,7 +369,8 @@ impl<A: Responder> Driver<A> {
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
-        // Refresh the members' versions before the tick, because the known ones may be outdated.
+        // Before the tick, tell the leader which log format versions the members support now, in
+        // case they have changed.
         let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
         versions.into_iter().chain([NodeInput::Tick])
     }
@@ -379,16 +378,16 @@ impl<A: Responder> Driver<A> {
     /// Collects all ready inputs, up to `TURN_INPUTS_MAX`.
     fn drain(&mut self, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         while inputs.len() < TURN_INPUTS_MAX {
-            if let Ok(answer) = self.disk.try_recv() {
-                inputs.push(self.disk_input(answer)?);
+            if let Ok(reply) = self.disk_replies.try_recv() {
+                inputs.push(self.disk_input(reply)?);
             } else if let Ok(envelope) = self.link.incoming.try_recv() {
                 inputs.push(NodeInput::Receive(envelope));
             } else if let Ok(request) = self.requests.try_recv() {
-                inputs.extend(self.accept(request));
-            } else if let Ok(job) = self.jobs.try_recv() {
-                inputs.push(done_input(job)?);
+                inputs.extend(self.accept_request(request));
+            } else if let Ok(job) = self.job_results.try_recv() {
+                inputs.push(job_input(job)?);
             } else if let Ok(transfer) = self.transfers.try_recv() {
-                inputs.push(self.accept_transfer(transfer));
+                inputs.push(self.responders.add_transfer(transfer));
             } else {
                 break;
             }
@@ -396,8 +395,8 @@ impl<A: Responder> Driver<A> {
         Ok(())
     }
 
-    fn disk_input(&mut self, answer: DiskReply) -> Result<NodeInput, ExitReason> {
-        match answer {
+    fn disk_input(&mut self, reply: DiskReply) -> Result<NodeInput, ExitReason> {
+        match reply {
             DiskReply::Persisted { point, took_us } => {
                 self.node.meters().sync.add(took_us);
                 self.disk_watch.record_durable(point.number);
@@ -416,30 +415,15 @@ impl<A: Responder> Driver<A> {
         }
     }
 
-    fn accept(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
+    fn accept_request(&mut self, pending: PendingRequest<A>) -> Option<NodeInput> {
         let PendingRequest { request, responder } = pending;
-        let ticket = Ticket(self.tickets + 1);
         if let ClientRequest::ReadLocal(query) = &request
             && let Some(outcome) = self.is_quick.then(|| self.node.read_local(query)).flatten()
         {
             responder.answer(outcome);
             return None;
         }
-        let (input, frozen) = request.input(ticket);
-        if let Some(to) = frozen {
-            self.backups.retain(|(_, to)| !to.is_closed());
-            self.backups.push((ticket, to));
-        }
-        self.tickets += 1;
-        self.clients.insert(ticket, responder);
-        Some(input)
-    }
-
-    fn accept_transfer(&mut self, PendingTransfer { to, answer }: PendingTransfer) -> NodeInput {
-        self.tickets += 1;
-        let ticket = Ticket(self.tickets);
-        self.transfer_replies.insert(ticket, answer);
-        NodeInput::Transfer { ticket, to }
+        Some(self.responders.add_request(request, responder))
     }
 
     fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
@@ -477,45 +461,31 @@ impl<A: Responder> Driver<A> {
         if let Err(panic) = result {
             return Err(failed_assertion(panic_message(&*panic)));
         }
-        if let Some((why, trouble)) = self.node.ended() {
-            return Err(ExitReason::Halted(why, trouble));
+        if let Some((message, reason)) = self.node.ended() {
+            return Err(ExitReason::Halted(message, reason));
         }
-        self.unreported = true;
+        self.has_unreported_changes = true;
         Ok(())
     }
 
     fn handle_output(&mut self, now_us: u64, output: NodeOutput) {
         match output {
-            NodeOutput::Send(envelope) => self.notices.pass(envelope, |envelope| self.link.send(envelope)),
+            NodeOutput::Send(envelope) => self.notices.send_or_hold(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
                 let now = Instant::now();
                 self.disk_watch.record_submitted(persist.point.number, now);
-                self.background.pacer.log_written(now.into_std());
+                self.background.throttle.record_log_write(now.into_std());
                 self.writer.persist(persist);
             }
-            NodeOutput::Work(machine) => self.background.work(machine),
+            NodeOutput::Work(machine) => self.background.run_machine(machine),
             NodeOutput::TakeSnapshot { request, digest, frozen } => {
                 self.background.take_snapshot(request, digest, frozen);
             }
             NodeOutput::Restore(meta) => self.background.restore(meta),
             NodeOutput::ReadChunk(request) => self.background.read_chunk(request),
-            NodeOutput::Frozen(ticket, state) => {
-                if let Some(position) = self.backups.iter().position(|(pending, _)| *pending == ticket) {
-                    // The client may have gone away.
-                    let _ = self.backups.swap_remove(position).1.try_send(*state);
-                }
-            }
-            NodeOutput::Answer(ticket, outcome) => {
-                if let Some(asker) = self.clients.remove(ticket) {
-                    asker.answer(outcome);
-                }
-            }
-            NodeOutput::Transferred(ticket, outcome) => {
-                if let Some(operator) = self.transfer_replies.remove(&ticket) {
-                    // The operator may have gone away.
-                    let _ = operator.send(outcome);
-                }
-            }
+            NodeOutput::Frozen(ticket, state) => self.responders.send_backup(ticket, *state),
+            NodeOutput::Answer(ticket, outcome) => self.responders.answer_request(ticket, outcome),
+            NodeOutput::Transferred(ticket, outcome) => self.responders.answer_transfer(ticket, outcome),
             NodeOutput::Event(event) => {
                 tracing::debug!(node = %self.id, term = event.term.0, "{}", event.kind);
                 if event.kind == EventKind::QuarantineLeft {
@@ -546,13 +516,13 @@ impl<A: Responder> Driver<A> {
     }
 
     /// Stops the node's threads, then finishes its trace.
-    async fn close(mut self, end: ExitReason) -> Ended {
-        if matches!(end, ExitReason::Requested(Stop::Shutdown)) {
+    async fn close(mut self, exit: ExitReason) -> Ended {
+        if matches!(exit, ExitReason::Requested(Stop::Shutdown)) {
             self.store_notes.record_commit(&self.node, &mut |job| self.writer.send(job));
         }
         let ended_at_us = self.clock.now_us();
-        let is_dead = matches!(end, ExitReason::DiskDead);
-        let (thread, last, ended) = match end {
+        let is_disk_hung = matches!(exit, ExitReason::DiskHung);
+        let (thread, last, ended) = match exit {
             ExitReason::Requested(Stop::Shutdown) => (self.writer.finish(), TraceRecord::Stop, Ended::Stopped),
             ExitReason::Requested(Stop::Crash) => {
                 (self.writer.crash(), TraceRecord::Crash { reason: None }, Ended::Stopped)
@@ -562,14 +532,16 @@ impl<A: Responder> Driver<A> {
                 TraceRecord::Crash { reason: Some(message.clone()) },
                 Ended::Halted { message, reason },
             ),
-            ExitReason::DiskDead => {
+            ExitReason::DiskHung => {
                 let message = "its disk has not responded for 20 s; check the disk, then restart the node".to_owned();
                 let record = TraceRecord::Crash { reason: Some(message.clone()) };
                 (self.writer.crash(), record, Ended::Halted { message, reason: HaltReason::Disk })
             }
         };
-        // A thread that is stuck in a system call may never exit.
-        let _ = tokio::time::timeout(if is_dead { HUNG_WRITER_TIMEOUT } else { Duration::MAX }, join(thread)).await;
+        // Limit the wait if the disk is hung, because the writer thread may be stuck in a system
+        // call forever.
+        let _ =
+            tokio::time::timeout(if is_disk_hung { HUNG_WRITER_TIMEOUT } else { Duration::MAX }, join(thread)).await;
         self.background.stop().await;
         if let Some(tracer) = self.tracer {
             tracer.finish(ended_at_us, last);
@@ -593,12 +565,12 @@ impl<A: Responder> Driver<A> {
         slow.into_iter().chain(damaged).collect()
     }
 
-    /// Publishes the final report. A failed assertion is reported as a safety violation, like those
-    /// that the core detects itself.
-    fn publish_last(&mut self, end: &ExitReason) {
-        let violation = match end {
-            ExitReason::Halted(why, HaltReason::Violation) => Some(why.clone()),
-            ExitReason::Halted(..) | ExitReason::Requested(_) | ExitReason::DiskDead => None,
+    /// Publishes the node's last status report before it stops. A panic is reported as a safety
+    /// violation.
+    fn publish_final(&mut self, exit: &ExitReason) {
+        let violation = match exit {
+            ExitReason::Halted(message, HaltReason::Violation) => Some(message.clone()),
+            ExitReason::Halted(..) | ExitReason::Requested(_) | ExitReason::DiskHung => None,
         };
         self.publish_with(violation);
     }
@@ -626,8 +598,66 @@ impl<A: Responder> Driver<A> {
         let report =
             Report { status, metrics, facts, tail, histograms, waiting, present_version, notes, alarms, made_at };
         self.reported_at = Some(report.made_at);
-        self.unreported = false;
+        self.has_unreported_changes = false;
         // Always store the report, but do not wake subscribers for an idle node's heartbeats.
         self.report.send_if_modified(|newest| newest.replace(Arc::new(report)).is_none() || !self.ticker.is_idle());
+    }
+}
+
+/// Assigns a ticket to each request, and routes the node's reply back to the request's sender.
+struct Responders<A> {
+    last_ticket: u64,
+    clients: QueueMap<Ticket, A>,
+    /// Clients that are waiting for a point-in-time copy of the state.
+    backups: Vec<(Ticket, mpsc::Sender<FrozenState>)>,
+    /// The reply channels of pending leadership transfers.
+    transfers: BTreeMap<Ticket, oneshot::Sender<Result<NodeId, TransferError>>>,
+}
+
+impl<A: Responder> Responders<A> {
+    fn new() -> Self {
+        Self { last_ticket: 0, clients: QueueMap::default(), backups: Vec::new(), transfers: BTreeMap::new() }
+    }
+
+    fn next_ticket(&mut self) -> Ticket {
+        self.last_ticket += 1;
+        Ticket(self.last_ticket)
+    }
+
+    fn add_request(&mut self, request: ClientRequest, responder: A) -> NodeInput {
+        let ticket = self.next_ticket();
+        let (input, backup_sender) = request.input(ticket);
+        if let Some(sender) = backup_sender {
+            self.backups.retain(|(_, sender)| !sender.is_closed());
+            self.backups.push((ticket, sender));
+        }
+        self.clients.insert(ticket, responder);
+        input
+    }
+
+    fn add_transfer(&mut self, transfer: PendingTransfer) -> NodeInput {
+        let ticket = self.next_ticket();
+        self.transfers.insert(ticket, transfer.answer);
+        NodeInput::Transfer { ticket, to: transfer.to }
+    }
+
+    fn send_backup(&mut self, ticket: Ticket, state: FrozenState) {
+        if let Some(position) = self.backups.iter().position(|(pending, _)| *pending == ticket) {
+            // Ignore a failed send, because the client may have disconnected.
+            let _ = self.backups.swap_remove(position).1.try_send(state);
+        }
+    }
+
+    fn answer_request(&mut self, ticket: Ticket, outcome: ClientOutcome) {
+        if let Some(responder) = self.clients.remove(ticket) {
+            responder.answer(outcome);
+        }
+    }
+
+    fn answer_transfer(&mut self, ticket: Ticket, outcome: Result<NodeId, TransferError>) {
+        if let Some(sender) = self.transfers.remove(&ticket) {
+            // Ignore a failed send, because the operator may have disconnected.
+            let _ = sender.send(outcome);
+        }
     }
 }

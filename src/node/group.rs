@@ -5,8 +5,8 @@
 //! avoid that, the writer waits briefly after a sync for the clients that it has just served, so
 //! that their next writes share one sync with the queued ones.
 //!
-//! A vote or a new term never waits. A lone client waits at most once, after the other clients have
-//! left. If clients do not return, the writer backs off and waits less and less often.
+//! A write that contains a vote or a new term is never delayed. When only one client remains, it is
+//! delayed at most once. If waiting brings no new writes, the writer backs off exponentially.
 
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -17,8 +17,9 @@ use crate::storage::{Storage, StorageError};
 
 /// The writer only waits for more writes if syncs take at least this long.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// The number of consecutive slow syncs after which a disk counts as slow. A fast disk also syncs
-/// slowly when a batch is large, and waiting for more writes would keep its batches large.
+/// The number of consecutive slow syncs after which the writer starts to wait for more writes. One
+/// slow sync is not enough, because a large batch is slow even on a fast disk, and waiting would
+/// keep the batches large.
 const SLOW_STREAK: u32 = 16;
 /// The longest time that the writer waits for more writes.
 const WAIT_MAX: Duration = Duration::from_millis(5);
@@ -30,10 +31,11 @@ const BACKOFF_EXPONENT_MAX: u32 = 7;
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) writes: Vec<Persist>,
-    /// Whether these writes restore the log's missing entries, which ends the node's quarantine.
-    log_complete: bool,
-    /// If set, why the log may be missing entries. This must be stored before the writes.
-    log_incomplete: Option<String>,
+    /// Whether to record, after the writes, that the log has regained all entries that it had lost.
+    ends_quarantine: bool,
+    /// The reason that the log may have lost entries, if any. It must be saved before this group's
+    /// writes.
+    quarantine_reason: Option<String>,
     committed: Option<Base>,
 }
 
@@ -72,21 +74,21 @@ impl Group {
             Job::Persist(persist) => self.writes.push(*persist),
             Job::Committed(entry) => self.committed = Some(entry),
             Job::BeginQuarantine(reason) => {
-                self.log_incomplete = Some(reason);
-                self.log_complete = false;
+                self.quarantine_reason = Some(reason);
+                self.ends_quarantine = false;
             }
-            Job::EndQuarantine => self.log_complete = true,
+            Job::EndQuarantine => self.ends_quarantine = true,
         }
     }
 
-    /// Returns the store calls for this group, in order. The log is marked as incomplete
-    /// (quarantined) before the writes, and as complete after them.
+    /// Returns the store calls for this group, in order. A record that the log has lost entries is
+    /// saved before the writes. That record is cleared only after the writes.
     pub(crate) fn calls(&self) -> impl Iterator<Item = StoreCall<'_>> {
         let calls = [
-            self.log_incomplete.as_deref().map(StoreCall::BeginQuarantine),
+            self.quarantine_reason.as_deref().map(StoreCall::BeginQuarantine),
             self.committed.map(StoreCall::NoteCommitted),
             (!self.writes.is_empty()).then_some(StoreCall::Persist(&self.writes)),
-            self.log_complete.then_some(StoreCall::EndQuarantine),
+            self.ends_quarantine.then_some(StoreCall::EndQuarantine),
         ];
         calls.into_iter().flatten()
     }
@@ -95,62 +97,63 @@ impl Group {
         self.calls().try_for_each(|call| call.apply(storage))
     }
 
-    /// Whether this group must be written without waiting for more writes. That is the case if an
-    /// election depends on it, or if it contains nothing that could share a sync.
+    /// Whether to write this group immediately, without waiting for more writes. That is the case
+    /// if an election may depend on the group, or if the group has no writes to batch.
     fn is_urgent(&self) -> bool {
-        self.writes.is_empty() || self.log_complete || self.writes.iter().any(|write| write.hard_state.is_some())
+        self.writes.is_empty() || self.ends_quarantine || self.writes.iter().any(|write| write.hard_state.is_some())
     }
 }
 
-fn entries(writes: &[Persist]) -> usize {
+fn count_entries(writes: &[Persist]) -> usize {
     writes.iter().map(|write| write.entries.len()).sum()
 }
 
 /// Statistics of recent write groups, which decide whether to wait for more writes.
 #[derive(Debug, Default)]
-pub(super) struct GroupPace {
+pub(super) struct GroupCommitDelay {
     /// The number of entries in the last group.
     last_entries: usize,
     /// The time that writing and syncing the last group took.
-    took: Duration,
+    sync_duration: Duration,
     /// How many more slow syncs it takes until the disk counts as slow.
-    until_slow: u32,
+    syncs_until_slow: u32,
     /// The number of consecutive waits during which too few new writes arrived.
     failed_waits: u32,
     /// The number of upcoming groups to write without waiting.
-    skip: u32,
+    waits_to_skip: u32,
 }
 
-impl GroupPace {
+impl GroupCommitDelay {
     /// Records the size and duration of a completed group.
-    pub(super) fn wrote(&mut self, writes: &[Persist], took: Duration) {
-        self.last_entries = entries(writes);
-        self.took = took;
-        self.until_slow = if took < SLOW_SYNC { SLOW_STREAK } else { self.until_slow.saturating_sub(1) };
+    pub(super) fn record_write(&mut self, writes: &[Persist], sync_duration: Duration) {
+        self.last_entries = count_entries(writes);
+        self.sync_duration = sync_duration;
+        self.syncs_until_slow =
+            if sync_duration < SLOW_SYNC { SLOW_STREAK } else { self.syncs_until_slow.saturating_sub(1) };
     }
 
-    /// Waits for the clients served by the last sync to send their next writes, if that is likely
-    /// to pay off. `was_queued` means that `group` arrived during the last sync, so it comes from
-    /// different clients.
-    pub(super) fn gather(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
-        if self.until_slow > 0 || self.last_entries == 0 || group.is_urgent() {
+    /// Briefly waits for more writes to add to `group`, if that is likely to save a sync. The
+    /// clients served by the last sync are expected to write again. `was_queued` means that the
+    /// writes already in `group` arrived during that sync, so they came from other clients.
+    pub(super) fn wait_for_more(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
+        if self.syncs_until_slow > 0 || self.last_entries == 0 || group.is_urgent() {
             return;
         }
-        if self.skip > 0 {
-            self.skip -= 1;
+        if self.waits_to_skip > 0 {
+            self.waits_to_skip -= 1;
             return;
         }
-        let until = Instant::now() + (self.took / 2).min(WAIT_MAX);
-        let others = if was_queued { entries(&group.writes) } else { 0 };
-        while entries(&group.writes) < others + self.last_entries && !group.is_urgent() {
-            let Ok(job) = jobs.recv_timeout(until.saturating_duration_since(Instant::now())) else { break };
+        let deadline = Instant::now() + (self.sync_duration / 2).min(WAIT_MAX);
+        let queued_entries = if was_queued { count_entries(&group.writes) } else { 0 };
+        while count_entries(&group.writes) < queued_entries + self.last_entries && !group.is_urgent() {
+            let Ok(job) = jobs.recv_timeout(deadline.saturating_duration_since(Instant::now())) else { break };
             group.add(job);
         }
-        if 10 * (entries(&group.writes) - others) >= 9 * self.last_entries {
+        if 10 * (count_entries(&group.writes) - queued_entries) >= 9 * self.last_entries {
             self.failed_waits = 0;
         } else {
             self.failed_waits = (self.failed_waits + 1).min(BACKOFF_EXPONENT_MAX);
-            self.skip = 1 << self.failed_waits;
+            self.waits_to_skip = 1 << self.failed_waits;
         }
     }
 }
@@ -180,55 +183,56 @@ mod tests {
 
     /// Returns the size of the next write group after a slow sync of `last_entries` writes.
     /// `queued` writes are already waiting, and `coming` more arrive while the writer waits.
-    fn next_group_size(pace: &mut GroupPace, last_entries: usize, queued: usize, coming: usize) -> usize {
+    fn next_group_size(delay: &mut GroupCommitDelay, last_entries: usize, queued: usize, coming: usize) -> usize {
         let (queue, jobs) = channel();
         let jobs_of = |count: usize| (0..count).map(|_| write(None));
         let mut last = Group::default();
         jobs_of(last_entries).for_each(|job| last.add(job));
-        pace.wrote(&last.writes, Duration::from_mins(1));
+        delay.record_write(&last.writes, Duration::from_mins(1));
         jobs_of(queued).for_each(|job| queue.send(job).expect("the queue should be open"));
         let first = jobs.try_recv().unwrap_or_else(|_| write(None));
         let mut group = Group::begin(first, &jobs);
         jobs_of(coming).for_each(|job| queue.send(job).expect("the queue should be open"));
-        pace.gather(&mut group, &jobs, queued > 0);
+        delay.wait_for_more(&mut group, &jobs, queued > 0);
         group.writes.len()
     }
 
     #[test]
     fn group_commit_waits_for_next_writes_of_recent_clients() {
-        let mut pace = GroupPace::default();
-        assert_eq!(next_group_size(&mut pace, 8, 0, 7), 8, "all clients return");
-        assert_eq!(next_group_size(&mut pace, 8, 5, 8), 13, "returning clients join the queued writes");
-        assert_eq!(next_group_size(&mut pace, 1, 0, 0), 1, "a lone client does not wait");
+        let mut delay = GroupCommitDelay::default();
+        assert_eq!(next_group_size(&mut delay, 8, 0, 7), 8, "all clients return");
+        assert_eq!(next_group_size(&mut delay, 8, 5, 8), 13, "returning clients join the queued writes");
+        assert_eq!(next_group_size(&mut delay, 1, 0, 0), 1, "a lone client does not wait");
     }
 
     #[test]
     fn group_commit_waits_less_often_when_no_writes_arrive() {
-        let mut pace = GroupPace::default();
+        let mut delay = GroupCommitDelay::default();
         let waits = (0..100).filter(|_| {
-            let skip_before = pace.skip;
-            next_group_size(&mut pace, 8, 1, 0);
+            let skip_before = delay.waits_to_skip;
+            next_group_size(&mut delay, 8, 1, 0);
             skip_before == 0
         });
         assert!((2..8).contains(&waits.count()));
     }
 
     #[test]
-    fn few_slow_syncs_do_not_enable_group_commit_delay() {
-        let mut pace = GroupPace::default();
-        pace.wrote(&[], SLOW_SYNC / 2);
+    fn group_commit_delay_starts_only_after_many_slow_syncs() {
+        let mut delay = GroupCommitDelay::default();
+        delay.record_write(&[], SLOW_SYNC / 2);
         for _ in 1..SLOW_STREAK {
-            assert_eq!(next_group_size(&mut pace, 8, 0, 7), 1);
+            assert_eq!(next_group_size(&mut delay, 8, 0, 7), 1);
         }
-        assert_eq!(next_group_size(&mut pace, 8, 0, 7), 8, "the disk has become slow");
+        assert_eq!(next_group_size(&mut delay, 8, 0, 7), 8, "the disk has become slow");
     }
 
     #[test]
     fn term_and_vote_writes_skip_group_commit_delay() {
         let (_queue, jobs) = channel();
-        let mut pace = GroupPace { last_entries: 8, took: Duration::from_mins(1), ..GroupPace::default() };
+        let mut delay =
+            GroupCommitDelay { last_entries: 8, sync_duration: Duration::from_mins(1), ..GroupCommitDelay::default() };
         let mut group = Group::begin(write(Some(HardState::default())), &jobs);
-        pace.gather(&mut group, &jobs, true);
-        assert_eq!((group.writes.len(), pace.failed_waits), (1, 0));
+        delay.wait_for_more(&mut group, &jobs, true);
+        assert_eq!((group.writes.len(), delay.failed_waits), (1, 0));
     }
 }

@@ -53,10 +53,10 @@ impl HaltReason {
     }
 }
 
-/// Returns the halt message of a node that was removed by the entry at index `by`.
-pub(super) fn removed(node: NodeId, by: Index) -> String {
+/// Returns the halt message of a node that was removed by the entry at index `index`.
+pub(super) fn removal_message(node: NodeId, index: Index) -> String {
     format!(
-        "{node} was removed from its cluster by entry {by}: it has stopped permanently, and its data \
+        "{node} was removed from its cluster by entry {index}: it has stopped permanently, and its data \
      directory can be deleted"
     )
 }

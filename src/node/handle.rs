@@ -1,4 +1,5 @@
-//! The handle to a running node, and the reports and notifications that the node publishes.
+//! The handle to a running node, the requests that the node accepts, and the reports and
+//! notifications that it publishes.
 
 use std::sync::Arc;
 
@@ -8,8 +9,9 @@ use tokio::time::Instant;
 
 use super::halt_reason::HaltReason;
 use super::meters::{Histograms, LogFacts, Metrics};
-use super::requests::{PendingRequest, PendingTransfer};
-use crate::raft::{Entry, Event, Index, NodeId, Status};
+use super::{ClientOutcome, FrozenState, NodeInput};
+use crate::machine::sessions::SessionRequest;
+use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
 
 /// A notification that a node sends to its observer.
 #[derive(Debug)]
@@ -75,7 +77,7 @@ pub struct Report {
     pub status: Status,
     /// What the node has measured since it started.
     pub metrics: Metrics,
-    /// Fingerprints of the node's log, for comparison with other nodes.
+    /// Hashes of the node's log, for comparison with other nodes.
     pub facts: LogFacts,
     /// The node's newest log entries, if it is configured to report them.
     pub tail: Vec<Entry>,
@@ -84,7 +86,7 @@ pub struct Report {
     pub(crate) histograms: Histograms,
     /// Number of clients that wait for an outcome.
     pub waiting: usize,
-    /// See [`Node::present_version`](super::Node::present_version).
+    /// The oldest format version that can read this node's log and state.
     pub present_version: u16,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
@@ -110,10 +112,79 @@ pub struct Handle<A> {
 
 impl<A> Handle<A> {
     /// Asks the node to stop; `ended` completes when it has.
-    pub fn stop(&mut self, how: Stop) {
+    pub fn stop(&mut self, mode: Stop) {
         if let Some(stop) = self.stop.take() {
-            // The node may have stopped by itself.
-            let _ = stop.send(how);
+            // Ignore a failed send, because the node may already have stopped.
+            let _ = stop.send(mode);
         }
     }
+}
+
+/// A client's request.
+#[derive(Clone, Debug)]
+pub enum ClientRequest {
+    /// Apply this command.
+    Submit(Bytes),
+    /// Open a session, or apply a command in one.
+    InSession(SessionRequest),
+    /// Answer this query, linearizably.
+    Read {
+        /// The query, which is passed unchanged to the state machine.
+        query: Bytes,
+        /// Whether a leader may rely on its lease instead of asking a majority.
+        by_lease: bool,
+    },
+    /// Change the membership. The request fails if the configuration has changed since log index
+    /// `decided_on`.
+    ChangeMembers {
+        /// The changes, which take effect together.
+        changes: Vec<MemberChange>,
+        /// The index of the configuration that the changes are based on.
+        decided_on: Index,
+    },
+    /// Answer this query from the local state machine. The answer may be stale.
+    ReadLocal(Bytes),
+    /// Send a point-in-time copy of this node's state to the channel, and reply with the applied
+    /// index.
+    Freeze(mpsc::Sender<FrozenState>),
+}
+
+impl ClientRequest {
+    /// Converts the request into a node input and, for `Freeze`, the channel for the frozen state.
+    pub(crate) fn input(self, ticket: Ticket) -> (NodeInput, Option<mpsc::Sender<FrozenState>>) {
+        let input = match self {
+            Self::Submit(command) => NodeInput::Submit { ticket, command },
+            Self::InSession(request) => NodeInput::InSession { ticket, request },
+            Self::Read { query, by_lease } => NodeInput::Read { by_lease, ticket, query },
+            Self::ChangeMembers { changes, decided_on } => {
+                NodeInput::ChangeMembers { ticket, changes, decided_on: Some(decided_on) }
+            }
+            Self::ReadLocal(query) => NodeInput::ReadLocal { ticket, query },
+            Self::Freeze(to) => return (NodeInput::Freeze(ticket), Some(to)),
+        };
+        (input, None)
+    }
+}
+
+/// Receives the outcome of a request. The callback runs on the node's task, so it must not block.
+/// If the node stops first, the responder is dropped without being called.
+pub trait Responder: Send + 'static {
+    /// Delivers the outcome to the client.
+    fn answer(self, outcome: ClientOutcome);
+}
+
+/// A client's request, together with the receiver of its outcome.
+pub struct PendingRequest<A> {
+    pub request: ClientRequest,
+    /// Receives the request's single outcome.
+    pub responder: A,
+}
+
+/// An operator's request to transfer leadership.
+#[derive(Debug)]
+pub struct PendingTransfer {
+    /// The new leader, or `None` to pick the most up-to-date voter.
+    pub to: Option<NodeId>,
+    /// Receives the id of the new leader, or the reason that the transfer failed.
+    pub answer: oneshot::Sender<Result<NodeId, TransferError>>,
 }

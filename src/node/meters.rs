@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::histogram::Histogram;
 use super::recent::Recent;
 use crate::raft::message::AppendOutcome;
 use crate::raft::{
@@ -23,7 +22,7 @@ pub(crate) const SAMPLES_MAX: usize = 1024;
 const TRACKED_MAX: usize = 4096;
 
 /// The maximum number of append times kept to compute the age of uncommitted entries.
-const MARKS_MAX: usize = 1024;
+const APPEND_TIMES_MAX: usize = 1024;
 
 const RATE_WINDOW_US: u64 = 2_000_000;
 
@@ -33,9 +32,7 @@ const BUSY_US: u64 = 1_000_000;
 /// Two percentiles in microseconds; `None` before the first sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Median.
     pub p50_us: Option<u64>,
-    /// 99th percentile.
     pub p99_us: Option<u64>,
 }
 
@@ -69,8 +66,9 @@ pub struct Metrics {
     pub applied_per_second: f32,
     /// The age in cluster time of the oldest log entry that is not known to be committed, if any.
     pub uncommitted_us: Option<u64>,
-    /// The cluster time since the node last heard from a leader or, if it is the leader, from a
-    /// majority. If that has never happened, this is the time since the node started.
+    /// The cluster time since the node last heard from a leader. A leader reports the time since it
+    /// last heard from a majority. Before any such contact, this is the time since the node
+    /// started.
     pub since_leader_us: u64,
     pub recent: Recent,
 }
@@ -80,19 +78,20 @@ pub struct Metrics {
 pub struct LogFacts {
     /// Cumulative hashes of the log up to a few selected entries.
     pub marks: Vec<(LogPosition, Digest)>,
-    /// The last index that the node has acknowledged, with the term of the leader that received it.
+    /// The highest log index that this node has acknowledged to a leader, paired with that leader's
+    /// term.
     pub acknowledged: Option<LogPosition>,
 }
 
 impl LogFacts {
-    /// Returns the indexes at which to hash the log: the last index, the commit index, and round
-    /// numbers just below the commit index. The round numbers let nodes be compared even if their
-    /// commit indexes differ slightly.
+    /// Returns the indexes at which to hash the log: the last index, the commit index, and the
+    /// commit index rounded down to multiples of 32 and 1,024. The rounded indexes let nodes be
+    /// compared even if their commit indexes differ slightly.
     pub(crate) fn mark_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
         let round = |to: u64| Index(commit.0 / to * to);
-        let mut places = vec![last, commit, round(32), round(1_024)];
-        places.dedup();
-        places.into_iter()
+        let mut indexes = vec![last, commit, round(32), round(1_024)];
+        indexes.dedup();
+        indexes.into_iter()
     }
 }
 
@@ -114,8 +113,8 @@ pub(crate) struct Histograms {
 pub(crate) struct Samples {
     ring: VecDeque<u64>,
     histogram: Histogram,
-    /// The percentiles, cached until the next sample. An idle node reports the same values many
-    /// times.
+    /// The percentiles, cached until the next sample so that an idle node does not recompute them
+    /// for each report.
     latency: Option<Latency>,
 }
 
@@ -139,8 +138,8 @@ impl Samples {
         let Some(last) = samples.len().checked_sub(1) else { return Latency::default() };
         // Use `select_nth_unstable`, because a full sort would cost more than the rest of the
         // report.
-        let mut at = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
-        *self.latency.insert(Latency { p50_us: at(50), p99_us: at(99) })
+        let mut select = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
+        *self.latency.insert(Latency { p50_us: select(50), p99_us: select(99) })
     }
 }
 
@@ -148,11 +147,11 @@ impl Samples {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rate {
     total: u64,
-    marks: VecDeque<(u64, u64)>,
+    /// Recent readings of the counter, as `(time in microseconds, total)`.
+    samples: VecDeque<(u64, u64)>,
 }
 
 impl Rate {
-    /// Adds to the counter.
     pub(crate) fn add(&mut self, count: u64) {
         self.total += count;
     }
@@ -166,13 +165,13 @@ impl Rate {
     /// Returns the events per second of cluster time, over the last two seconds. Must be called
     /// regularly, because it also samples the counter.
     pub(crate) fn per_second(&mut self, now_us: u64) -> f32 {
-        if self.marks.back().is_none_or(|(at_us, _)| now_us >= at_us + 100_000) {
-            self.marks.push_back((now_us, self.total));
+        if self.samples.back().is_none_or(|(at_us, _)| now_us >= at_us + 100_000) {
+            self.samples.push_back((now_us, self.total));
         }
-        while self.marks.len() > 1 && self.marks[1].0 + RATE_WINDOW_US <= now_us {
-            self.marks.pop_front();
+        while self.samples.len() > 1 && self.samples[1].0 + RATE_WINDOW_US <= now_us {
+            self.samples.pop_front();
         }
-        match self.marks.front() {
+        match self.samples.front() {
             Some((at_us, total)) if now_us > *at_us => {
                 ((self.total - total) as f64 * 1e6 / (now_us - at_us) as f64) as f32
             }
@@ -183,7 +182,7 @@ impl Rate {
 
 /// Progress of an entry that a client proposed on this node.
 #[derive(Clone, Copy, Debug)]
-struct Stages {
+struct TrackedEntry {
     index: Index,
     proposed_us: u64,
     durable: bool,
@@ -204,13 +203,13 @@ pub(crate) struct Meters {
     /// Duration of a group of disk writes with its sync, in real time.
     pub(crate) sync: Samples,
     /// From the proposal until the entry is durable on the leader's disk, in cluster time.
-    pub(crate) to_durable: Samples,
+    pub(crate) durable_latency: Samples,
     /// From the proposal until the entry is committed, in cluster time.
-    pub(crate) to_commit: Samples,
+    pub(crate) commit_latency: Samples,
     /// From the proposal until the entry is applied, in cluster time.
-    pub(crate) to_apply: Samples,
+    pub(crate) apply_latency: Samples,
     /// The proposed entries whose latencies are being measured, in log order.
-    tracked: VecDeque<Stages>,
+    tracked: VecDeque<TrackedEntry>,
     /// The round and send time of the newest unanswered heartbeat to each follower.
     heartbeats: BTreeMap<NodeId, (u64, u64)>,
     round_trip: BTreeMap<NodeId, Histogram>,
@@ -218,17 +217,19 @@ pub(crate) struct Meters {
     commands: Rate,
     /// The last index and append time of each batch of entries not yet known to be committed.
     uncommitted: VecDeque<(Index, u64)>,
-    /// The cluster time at which this node last had evidence of a leader.
+    /// The cluster time of the last contact with a leader (or, on a leader, with a majority).
     leader_seen_at_us: Option<u64>,
-    /// See [`LogFacts::acknowledged`].
+    /// The highest log index that this node has acknowledged to a leader, paired with that leader's
+    /// term.
     pub(crate) acknowledged: Option<LogPosition>,
     recent: Recent,
     /// The time at which a command was last rejected because too many were pending.
     busy_at_us: Option<u64>,
 }
 
-/// Returns the ticks since the node last had evidence of a leader, or `None` if it knows no leader.
-fn leader_seen(status: &Status) -> Option<Ticks> {
+/// Returns the ticks since a follower last heard from its leader, or since a leader last heard from
+/// a majority. Returns `None` if the node knows no leader.
+fn ticks_since_leader(status: &Status) -> Option<Ticks> {
     if status.role != Role::Leader {
         return status.leader.map(|_| status.election_elapsed);
     }
@@ -239,12 +240,12 @@ fn leader_seen(status: &Status) -> Option<Ticks> {
     };
     let mut silences: Vec<_> = status.configuration.members().into_iter().map(silence).collect();
     silences.sort_unstable();
-    silences.into_iter().find(|most| status.configuration.is_majority(|node| silence(node) <= *most))
+    silences.into_iter().find(|limit| status.configuration.is_majority(|node| silence(node) <= *limit))
 }
 
 impl Meters {
     /// Counts a received message.
-    pub(crate) fn received(&mut self, envelope: &Envelope, now_us: u64) {
+    pub(crate) fn record_received(&mut self, envelope: &Envelope, now_us: u64) {
         self.received[envelope.message.kind() as usize] += 1;
         self.in_rate.add(1);
         if let Message::AppendEntriesReply(reply) = &envelope.message
@@ -257,7 +258,7 @@ impl Meters {
     }
 
     /// Counts a sent message.
-    pub(crate) fn sent(&mut self, envelope: &Envelope, now_us: u64) {
+    pub(crate) fn record_sent(&mut self, envelope: &Envelope, now_us: u64) {
         self.sent[envelope.message.kind() as usize] += 1;
         self.out_rate.add(1);
         if let (MessageKind::Heartbeat, Message::AppendEntries(heartbeat)) =
@@ -269,8 +270,9 @@ impl Meters {
             && let AppendOutcome::Accepted { match_index: index } | AppendOutcome::Disputed { match_index: index, .. } =
                 reply.outcome
         {
-            let before = self.acknowledged.filter(|before| before.term == envelope.term).map(|before| before.index);
-            let index = before.map_or(index, |before| before.max(index));
+            let previous =
+                self.acknowledged.filter(|previous| previous.term == envelope.term).map(|previous| previous.index);
+            let index = previous.map_or(index, |previous| previous.max(index));
             self.acknowledged = Some(LogPosition { index, term: envelope.term });
         }
     }
@@ -280,8 +282,8 @@ impl Meters {
     pub(crate) fn histograms(&self) -> Histograms {
         Histograms {
             sync: self.sync.histogram.clone(),
-            commit: self.to_commit.histogram.clone(),
-            apply: self.to_apply.histogram.clone(),
+            commit: self.commit_latency.histogram.clone(),
+            apply: self.apply_latency.histogram.clone(),
             round_trip: self.round_trip.clone(),
         }
     }
@@ -289,7 +291,7 @@ impl Meters {
     /// Returns all metrics as of cluster time `now_us`, given the core's current `status`.
     pub(crate) fn metrics(&mut self, now_us: u64, status: &Status) -> Metrics {
         self.round_trip.retain(|peer, _| status.configuration.is_member(*peer));
-        let seen = leader_seen(status).map(|ticks| now_us.saturating_sub(ticks.saturating_mul(TICK_US)));
+        let seen = ticks_since_leader(status).map(|ticks| now_us.saturating_sub(ticks.saturating_mul(TICK_US)));
         let leader_seen_at_us = seen.max(self.leader_seen_at_us).unwrap_or(now_us);
         self.leader_seen_at_us = Some(leader_seen_at_us);
         let by_kind = MessageKind::ALL.map(|kind| (kind, self.received[kind as usize], self.sent[kind as usize]));
@@ -302,9 +304,9 @@ impl Meters {
             elections: self.elections,
             sync: self.sync.latency(),
             unsynced_us: None,
-            durable_latency: self.to_durable.latency(),
-            commit_latency: self.to_commit.latency(),
-            apply_latency: self.to_apply.latency(),
+            durable_latency: self.durable_latency.latency(),
+            commit_latency: self.commit_latency.latency(),
+            apply_latency: self.apply_latency.latency(),
             applied_per_second: self.commands.per_second(now_us),
             uncommitted_us: self.uncommitted.front().map(|(_, since_us)| now_us.saturating_sub(*since_us)),
             since_leader_us: now_us.saturating_sub(leader_seen_at_us),
@@ -321,12 +323,12 @@ impl Meters {
     }
 
     /// Updates the measurements that depend on events of the protocol.
-    pub(crate) fn event(&mut self, event: &Event, now_us: u64) {
+    pub(crate) fn record_event(&mut self, event: &Event, now_us: u64) {
         self.track_uncommitted(&event.kind, now_us);
-        self.recent.event(event);
+        self.recent.record_event(event);
         match (&event.kind, event.cause) {
             (EventKind::Appended { last, .. }, Cause::Client(_)) if self.tracked.len() < TRACKED_MAX => {
-                self.tracked.push_back(Stages {
+                self.tracked.push_back(TrackedEntry {
                     index: last.index,
                     proposed_us: now_us,
                     durable: false,
@@ -334,9 +336,9 @@ impl Meters {
                 });
             }
             (EventKind::Committed { index }, _) => {
-                for stages in self.tracked.iter_mut().take_while(|stages| stages.index <= *index) {
-                    if !std::mem::replace(&mut stages.committed, true) {
-                        self.to_commit.add(now_us.saturating_sub(stages.proposed_us));
+                for entry in self.tracked.iter_mut().take_while(|entry| entry.index <= *index) {
+                    if !std::mem::replace(&mut entry.committed, true) {
+                        self.commit_latency.add(now_us.saturating_sub(entry.proposed_us));
                     }
                 }
             }
@@ -352,17 +354,17 @@ impl Meters {
     /// Tracks the append times of uncommitted entries.
     fn track_uncommitted(&mut self, kind: &EventKind, now_us: u64) {
         match kind {
-            // Only the oldest append time is reported, so when the queue is full, merge new entries
-            // into its last item.
+            // If the queue is full, extend its last batch to cover the new entries. Little accuracy
+            // is lost, because only the oldest append time is reported.
             EventKind::Appended { last, .. } => {
-                let mark_window_full = self.uncommitted.len() >= MARKS_MAX;
-                match self.uncommitted.back_mut().filter(|_| mark_window_full) {
+                let is_full = self.uncommitted.len() >= APPEND_TIMES_MAX;
+                match self.uncommitted.back_mut().filter(|_| is_full) {
                     Some((index, _)) => *index = last.index,
                     None => self.uncommitted.push_back((last.index, now_us)),
                 }
             }
-            EventKind::Committed { index } => self.committed(*index),
-            EventKind::SnapshotInstalled { last } => self.committed(last.index),
+            EventKind::Committed { index } => self.record_committed(*index),
+            EventKind::SnapshotInstalled { last } => self.record_committed(last.index),
             EventKind::Truncated { from, .. } => {
                 while self.uncommitted.pop_back_if(|(index, _)| *index >= *from).is_some() {}
             }
@@ -370,24 +372,76 @@ impl Meters {
         }
     }
 
-    fn committed(&mut self, last: Index) {
+    fn record_committed(&mut self, last: Index) {
         while self.uncommitted.pop_front_if(|(index, _)| *index <= last).is_some() {}
     }
 
     /// Records that the log is durable up to `index`.
-    pub(crate) fn durable(&mut self, index: Index, now_us: u64) {
-        for stages in self.tracked.iter_mut().take_while(|stages| stages.index <= index) {
-            if !std::mem::replace(&mut stages.durable, true) {
-                self.to_durable.add(now_us.saturating_sub(stages.proposed_us));
+    pub(crate) fn record_durable(&mut self, index: Index, now_us: u64) {
+        for entry in self.tracked.iter_mut().take_while(|entry| entry.index <= index) {
+            if !std::mem::replace(&mut entry.durable, true) {
+                self.durable_latency.add(now_us.saturating_sub(entry.proposed_us));
             }
         }
     }
 
     /// Records that the entry at `index` was applied.
-    pub(crate) fn applied(&mut self, index: Index, now_us: u64) {
-        while let Some(stages) = self.tracked.pop_front_if(|stages| stages.index <= index) {
-            self.to_apply.add(now_us.saturating_sub(stages.proposed_us));
+    pub(crate) fn record_applied(&mut self, index: Index, now_us: u64) {
+        while let Some(entry) = self.tracked.pop_front_if(|entry| entry.index <= index) {
+            self.apply_latency.add(now_us.saturating_sub(entry.proposed_us));
             self.commands.add(1);
         }
+    }
+}
+
+/// The upper bounds of the latency histogram's buckets, in microseconds. They cover everything from
+/// a fast disk sync to an election that takes several terms.
+const BUCKET_BOUNDS_US: [u64; 16] = [
+    100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
+    5_000_000, 10_000_000,
+];
+
+/// A latency histogram with fixed buckets, for export to monitoring systems. The last bucket has no
+/// upper bound.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Histogram {
+    counts: [u64; BUCKET_BOUNDS_US.len() + 1],
+    sum_us: u64,
+}
+
+#[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only monitoring reads them"))]
+impl Histogram {
+    /// Adds a sample in microseconds.
+    pub(crate) fn add(&mut self, us: u64) {
+        self.counts[BUCKET_BOUNDS_US.partition_point(|bound_us| *bound_us < us)] += 1;
+        self.sum_us = self.sum_us.saturating_add(us);
+    }
+
+    /// Sum of all samples in microseconds.
+    #[must_use]
+    pub(crate) const fn sum_us(&self) -> u64 {
+        self.sum_us
+    }
+
+    /// Returns each bucket's upper bound in microseconds (`None` for the last) and its
+    /// non-cumulative count.
+    pub(crate) fn buckets(&self) -> impl Iterator<Item = (Option<u64>, u64)> {
+        BUCKET_BOUNDS_US.into_iter().map(Some).chain([None]).zip(self.counts)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn histogram_sample_goes_into_smallest_fitting_bucket() {
+        let mut histogram = Histogram::default();
+        for us in [0, 100, 101, 10_000_000, 10_000_001] {
+            histogram.add(us);
+        }
+        let filled: Vec<_> = histogram.buckets().filter(|(_, count)| *count > 0).collect();
+        assert_eq!(filled, [(Some(100), 2), (Some(250), 1), (Some(10_000_000), 1), (None, 1)]);
+        assert_eq!(histogram.sum_us(), 20_000_202);
     }
 }

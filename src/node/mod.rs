@@ -19,14 +19,12 @@ mod failure;
 pub(crate) mod group;
 mod halt_reason;
 mod handle;
-pub(crate) mod histogram;
 pub(crate) mod inspection;
-mod known;
+mod known_peers;
 pub(crate) mod meters;
 pub(crate) mod opening;
-mod paced;
 pub mod recent;
-mod requests;
+mod snapshot_throttle;
 pub(crate) mod store_notes;
 #[cfg(test)]
 mod tests;
@@ -57,9 +55,9 @@ use halt_reason::HaltReason;
 use meters::{LogFacts, Meters};
 use waiting::WaitingClients;
 
-/// The approximate size of the buffers that small session commands share. Log compaction frees all
-/// commands in a buffer at about the same time.
-const BLOCK_BYTES: usize = 4 << 10;
+/// Small commands from client sessions are packed into shared buffers of about this size. Sharing
+/// wastes little memory, because log compaction frees neighboring commands at about the same time.
+const SESSION_BUFFER_BYTES: usize = 4 << 10;
 
 /// The number of newest entries whose contents a node can report.
 pub const TAIL_ENTRIES: u64 = 32;
@@ -94,14 +92,15 @@ pub enum NodeInput {
     },
     /// A client asks for a linearizable read.
     Read {
-        /// Whether a leader may rely on its lease, and so on clocks, instead of asking a majority.
+        /// Whether the leader may serve the read under its lease instead of contacting a majority.
+        /// Lease reads depend on bounded clock drift.
         by_lease: bool,
         /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
         /// The query, which is passed unchanged to the state machine.
         query: Bytes,
     },
-    /// A client asks for the applied state of this node, however stale.
+    /// A client queries the local state machine. The answer may be stale.
     ReadLocal {
         /// Identifies the request. Must be unique since the node started.
         ticket: Ticket,
@@ -166,8 +165,8 @@ pub enum NodeOutput {
     /// Run the state machine on a background thread, then return it with [`NodeInput::Worked`].
     /// Keep the run short, because client reads wait for it.
     Work(Box<Applier>),
-    /// The copy of the state that the client with this ticket requested. The reply to that client
-    /// is a separate, later output.
+    /// A point-in-time copy of the state, for the client with this ticket. An `Answer` for the same
+    /// ticket follows.
     Frozen(Ticket, Box<FrozenState>),
     /// Rebuild the state machine from this durable snapshot without blocking the node.
     Restore(SnapshotMeta),
@@ -221,8 +220,8 @@ pub enum ClientOutcome {
     Unknown { why: FailureReason },
     /// The read was not answered. It can be repeated, because reads change nothing.
     ReadFailed { why: FailureReason },
-    /// The client's session has expired. The command will not take effect from now on, but may have
-    /// done so earlier, so its outcome is unknown.
+    /// The client's session has expired, so the command's outcome is unknown. An earlier attempt
+    /// may have been applied, but no retry will be.
     SessionExpired,
 }
 
@@ -253,7 +252,8 @@ pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> No
     }
 }
 
-/// One run of a node: its Raft core, state machine, outbox and waiting clients.
+/// A running node: its Raft core, state machine, outbox and waiting clients. A restart creates a
+/// new `Node`.
 pub struct Node {
     raft: Raft,
     /// The state machine, or `None` while it runs on a background thread.
@@ -268,17 +268,20 @@ pub struct Node {
     /// Whether to take a snapshot as soon as the state machine is available.
     is_snapshot_due: bool,
     /// Clients that are waiting for a point-in-time copy of the state.
-    freezes: Vec<Ticket>,
-    /// Messages held until a write is durable, ordered by the number of that write.
+    freeze_requests: Vec<Ticket>,
+    /// Messages that must wait until a disk write is durable, ordered by the sequence number of
+    /// that write.
     outbox: VecDeque<(u64, Envelope, Cause)>,
-    /// The cause of each message sent during the current call to `turn`.
+    /// For tracing, the input that triggered each message sent by the current call to
+    /// [`Self::turn`].
     causes: Vec<Cause>,
-    persisted: u64,
-    /// A received snapshot, and the number of the write that makes it durable.
+    last_durable_write: u64,
+    /// A snapshot from the leader that is being saved, paired with the sequence number of its disk
+    /// write.
     installing: Option<(u64, SnapshotMeta)>,
     waiting: WaitingClients,
     /// A shared buffer into which session commands are encoded.
-    block: BytesMut,
+    session_buffer: BytesMut,
     meters: Meters,
     /// The entry that removed this node from the cluster.
     removed_by: Option<Index>,
@@ -288,8 +291,7 @@ impl Node {
     /// Creates a node. `state` must match the snapshot that `raft` was created with, or be empty if
     /// there is no snapshot.
     #[must_use]
-    pub fn new(raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
-        let mut raft = raft;
+    pub fn new(mut raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         raft.has_version(state_version(&state));
         Self {
             machine: Some(Box::new(Applier::new(state, 0, raft.applied()))),
@@ -297,20 +299,19 @@ impl Node {
             unapplied: Vec::new(),
             queries: Vec::new(),
             is_snapshot_due: false,
-            freezes: Vec::new(),
+            freeze_requests: Vec::new(),
             raft,
             outbox: VecDeque::new(),
             causes: Vec::new(),
-            persisted: 0,
+            last_durable_write: 0,
             installing: None,
             waiting: WaitingClients::new(client_timeout_ticks * TICK_US),
-            block: BytesMut::new(),
+            session_buffer: BytesMut::new(),
             meters: Meters::default(),
             removed_by: None,
         }
     }
 
-    /// Status of the core.
     #[must_use]
     pub fn status(&self) -> Status {
         self.raft.status()
@@ -322,25 +323,26 @@ impl Node {
     pub fn ended(&self) -> Option<(String, HaltReason)> {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), HaltReason::Violation));
         let id = self.raft.id();
-        halted.or_else(|| Some((halt_reason::removed(id, self.removed_by?), HaltReason::Removed)))
+        halted.or_else(|| Some((halt_reason::removal_message(id, self.removed_by?), HaltReason::Removed)))
     }
 
-    /// Sets whether a peer has rejected this node's data directory. The next call to `turn` emits
-    /// the resulting outputs.
+    /// Sets whether a peer has rejected this node's data directory, in which case this node must
+    /// not lead. The next call to [`Self::turn`] emits any resulting outputs.
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         self.raft.set_excluded(is_excluded);
     }
 
-    /// The newest entries up to `last` that are in memory.
+    /// Returns up to [`TAIL_ENTRIES`] log entries that end at index `last`, skipping any that are
+    /// no longer in memory.
     pub(crate) fn tail(&self, last: Index) -> Vec<Entry> {
         let indexes = last.0.saturating_sub(TAIL_ENTRIES) + 1..=last.0;
         indexes.filter_map(|index| self.raft.entry(Index(index))).cloned().collect()
     }
 
-    /// Returns the log fingerprints to report along with `status`.
+    /// Returns hashes of the log at a few indexes, so that an observer can compare the nodes' logs.
     pub(crate) fn log_facts(&self, status: &Status) -> LogFacts {
-        let places = LogFacts::mark_indexes(status.last.index, status.commit);
-        let entries = places.filter_map(|index| self.raft.entry(index));
+        let indexes = LogFacts::mark_indexes(status.last.index, status.commit);
+        let entries = indexes.filter_map(|index| self.raft.entry(index));
         let marks = entries.map(|entry| (entry.position(), entry.chain)).collect();
         LogFacts { marks, acknowledged: self.meters.acknowledged }
     }
@@ -356,7 +358,8 @@ impl Node {
         self.raft.lease_until_us().is_some()
     }
 
-    /// See [`Raft::idle_ticks`].
+    /// Returns the number of upcoming ticks that the node can sleep through. This is 0 while any
+    /// client is waiting.
     pub(crate) fn idle_ticks(&self) -> u64 {
         if self.waiting.len() == 0 { self.raft.idle_ticks() } else { 0 }
     }
@@ -373,8 +376,8 @@ impl Node {
         self.raft.present_version()
     }
 
-    /// Whether this node is a leader that needs the members' log format versions, to decide whether
-    /// it can use newer entry types.
+    /// Whether the driver should supply the log format version of each member. A leader needs those
+    /// versions to decide whether it can use newer entry types.
     #[must_use]
     pub fn wants_versions(&self) -> bool {
         self.raft.wants_versions()
@@ -404,7 +407,8 @@ impl Node {
         }))
     }
 
-    /// Returns the cause of each message sent by the last call to `turn`, in sending order.
+    /// Returns the input that triggered each message sent by the last call to [`Self::turn`], in
+    /// sending order.
     #[must_use]
     pub fn causes(&self) -> &[Cause] {
         &self.causes
@@ -451,12 +455,12 @@ impl Node {
                 self.waiting.expire(now_us, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
             }
             NodeInput::Receive(envelope) => {
-                self.meters.received(&envelope, now_us);
+                self.meters.record_received(&envelope, now_us);
                 self.raft.step(now_us, Input::Receive(envelope));
             }
             NodeInput::Submit { ticket, command } => self.propose(now_us, ticket, EntryKind::Command, command),
             NodeInput::InSession { ticket, request } => {
-                let command = request.encode_in(&mut self.block, BLOCK_BYTES);
+                let command = request.encode_in(&mut self.session_buffer, SESSION_BUFFER_BYTES);
                 self.propose(now_us, ticket, EntryKind::Session, command);
             }
             NodeInput::ChangeMembers { ticket, changes, decided_on } => {
@@ -474,12 +478,12 @@ impl Node {
             }
             NodeInput::Freeze(ticket) => {
                 self.waiting.add_local_read(now_us, ticket);
-                self.freezes.push(ticket);
+                self.freeze_requests.push(ticket);
             }
             NodeInput::Worked(machine) => self.reclaim_machine(now_us, machine, emit),
             NodeInput::Versions(versions) => self.raft.step(now_us, Input::Versions(versions)),
             NodeInput::Transfer { ticket, to } => self.raft.step(now_us, Input::Transfer { ticket, to }),
-            NodeInput::Persisted(point) => self.persisted(now_us, point, emit),
+            NodeInput::Persisted(point) => self.on_persisted(now_us, point, emit),
             NodeInput::SnapshotWritten(meta) => self.raft.step(now_us, Input::SnapshotTaken(meta)),
             NodeInput::Restored { meta, state } => {
                 let last = meta.last.index;
@@ -505,19 +509,18 @@ impl Node {
         self.raft.step(now_us, Input::Propose(Proposal { ticket, kind, command, proposed_at_us: now_us }));
     }
 
-    fn persisted(&mut self, now_us: u64, point: SyncPoint, emit: &mut impl FnMut(NodeOutput)) {
-        self.persisted = self.persisted.max(point.number);
+    fn on_persisted(&mut self, now_us: u64, point: SyncPoint, emit: &mut impl FnMut(NodeOutput)) {
+        self.last_durable_write = self.last_durable_write.max(point.number);
         self.raft.step(now_us, Input::Persisted(point));
-        self.meters.durable(self.raft.durable(), now_us);
+        self.meters.record_durable(self.raft.durable(), now_us);
         let term = self.raft.current_term();
-        while self
-            .outbox
-            .front()
-            .is_some_and(|(number, ..)| *number <= mutant!("send_one_write_early", self.persisted, self.persisted + 1))
-        {
+        while self.outbox.front().is_some_and(|(number, ..)| {
+            *number <= mutant!("send_one_write_early", self.last_durable_write, self.last_durable_write + 1)
+        }) {
             let Some((_, envelope, cause)) = self.outbox.pop_front() else { break };
-            // Drop held messages from an old term, which are useless by now (T-44). Also drop vote
-            // requests once the election is over, since the log may have changed.
+            // A message may have become obsolete while it waited for the disk. Drop it if its term
+            // has passed. Also drop a vote request if the election is over, because the log may
+            // have changed since.
             let is_vote_request =
                 matches!(envelope.message, Message::RequestVote { .. } | Message::TransferVote { .. });
             let is_election_over = is_vote_request && !self.raft.is_candidate();
@@ -525,13 +528,13 @@ impl Node {
                 self.send(now_us, envelope, cause, emit);
             }
         }
-        if let Some((_, meta)) = self.installing.take_if(|(number, _)| *number <= self.persisted) {
+        if let Some((_, meta)) = self.installing.take_if(|(number, _)| *number <= self.last_durable_write) {
             emit(NodeOutput::Restore(meta));
         }
     }
 
     fn send(&mut self, now_us: u64, envelope: Envelope, cause: Cause, emit: &mut impl FnMut(NodeOutput)) {
-        self.meters.sent(&envelope, now_us);
+        self.meters.record_sent(&envelope, now_us);
         self.causes.push(cause);
         emit(NodeOutput::Send(envelope));
     }
@@ -540,7 +543,7 @@ impl Node {
     fn emit_effects(&mut self, now_us: u64, emit: &mut impl FnMut(NodeOutput)) {
         let Effects { sends, persist, apply, replies, events, take_snapshot, read_chunks } = self.raft.take_effects();
         for event in events {
-            self.meters.event(&event, now_us);
+            self.meters.record_event(&event, now_us);
             if let EventKind::Removed { index } = event.kind {
                 self.removed_by = Some(index);
             }
@@ -549,7 +552,7 @@ impl Node {
         // A leader sends its entries before it writes them itself (thesis §10.2.1).
         for Send { after, envelope, cause } in sends {
             match after {
-                Some(number) if number > self.persisted => self.outbox.push_back((number, envelope, cause)),
+                Some(number) if number > self.last_durable_write => self.outbox.push_back((number, envelope, cause)),
                 Some(_) | None => self.send(now_us, envelope, cause, emit),
             }
         }
@@ -582,12 +585,9 @@ impl Node {
             }));
         }
     }
-}
 
-// The state machine.
-impl Node {
-    /// Takes a point-in-time copy of the state for a due snapshot and for waiting clients. Does
-    /// nothing while the state machine runs on a background thread.
+    /// Copies the current state if a snapshot is due or a client has requested a copy. Does nothing
+    /// while the state machine runs on a background thread.
     fn freeze(&mut self, requested: Option<SnapshotRequest>, emit: &mut impl FnMut(NodeOutput)) {
         self.is_snapshot_due |= requested.is_some();
         let Some(machine) = &self.machine else { return };
@@ -605,7 +605,7 @@ impl Node {
             let FrozenState { covers: request, digest, body: frozen, .. } = frozen(request);
             emit(NodeOutput::TakeSnapshot { request, digest, frozen });
         }
-        for ticket in std::mem::take(&mut self.freezes) {
+        for ticket in std::mem::take(&mut self.freeze_requests) {
             let outcome = match self.raft.snapshot_request() {
                 Some(covers) => {
                     let index = covers.last.index;
@@ -633,30 +633,30 @@ impl Node {
             return false;
         }
         machine.work(has_time);
-        let done = machine.take_results();
-        if done.is_empty() {
+        let results = machine.take_results();
+        if results.is_empty() {
             self.machine.take().into_iter().for_each(|machine| emit(NodeOutput::Work(machine)));
             return false;
         }
-        self.handle_machine_results(now_us, done, emit);
+        self.handle_machine_results(now_us, results, emit);
         true
     }
 
     fn reclaim_machine(&mut self, now_us: u64, mut machine: Box<Applier>, emit: &mut impl FnMut(NodeOutput)) {
-        let mut done = machine.take_results();
+        let mut results = machine.take_results();
         if machine.generation == self.machine_generation {
             self.machine = Some(machine);
         } else {
             // A snapshot has replaced this state machine. Discard the results of its entries, but
             // keep its query replies, which are still valid.
-            done.applied.clear();
+            results.applied.clear();
         }
-        self.handle_machine_results(now_us, done, emit);
+        self.handle_machine_results(now_us, results, emit);
     }
 
-    fn handle_machine_results(&mut self, now_us: u64, done: MachineResults, emit: &mut impl FnMut(NodeOutput)) {
-        let MachineResults { answers, applied } = done;
-        for (ticket, outcome) in answers {
+    fn handle_machine_results(&mut self, now_us: u64, results: MachineResults, emit: &mut impl FnMut(NodeOutput)) {
+        let MachineResults { query_replies, applied } = results;
+        for (ticket, outcome) in query_replies {
             self.waiting
                 .on_query_reply(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
         }
@@ -665,7 +665,7 @@ impl Node {
         }
         let digests = applied.iter().map(|entry| (entry.position.index, entry.digest)).collect();
         for AppliedEntry { position, outcome, command, .. } in applied {
-            self.meters.applied(position.index, now_us);
+            self.meters.record_applied(position.index, now_us);
             self.waiting
                 .on_applied(position, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));
             if let Some(command) = command {

@@ -24,17 +24,17 @@ pub(super) struct Opened {
 impl Opened {
     /// Waits for the writer thread to open the store. On failure, returns why the node stopped.
     pub(super) async fn wait_for(
-        disk: &mut mpsc::UnboundedReceiver<DiskReply>,
-        stopped: &mut oneshot::Receiver<Stop>,
+        disk_replies: &mut mpsc::UnboundedReceiver<DiskReply>,
+        stop_request: &mut oneshot::Receiver<Stop>,
         options: &Options,
         remembered: Remembered,
-        machine: &MachineFactory,
+        factory: &MachineFactory,
     ) -> Result<Self, Ended> {
-        let answer = tokio::select! {
-            _ = stopped => return Err(Ended::Stopped),
-            answer = disk.recv() => answer,
+        let reply = tokio::select! {
+            _ = stop_request => return Err(Ended::Stopped),
+            reply = disk_replies.recv() => reply,
         };
-        let (loaded, snapshots, committed) = match answer {
+        let (loaded, snapshots, committed) = match reply {
             Some(DiskReply::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
             Some(DiskReply::Failed(error)) => return Err(halted_by(&error)),
             Some(DiskReply::Persisted { .. }) | None => {
@@ -58,8 +58,8 @@ impl Opened {
             notes.push(why.clone());
         }
         let state = match &recovered.snapshot {
-            None => ReplicatedState::new(machine()),
-            Some(meta) => rebuild(Arc::clone(&snapshots), meta.clone(), Arc::clone(machine))
+            None => ReplicatedState::new(factory()),
+            Some(meta) => rebuild(Arc::clone(&snapshots), meta.clone(), Arc::clone(factory))
                 .await
                 .map_err(|error| halted_by(&error))?,
         };
@@ -82,10 +82,10 @@ fn halted_by(error: &StorageError) -> Ended {
 pub(super) async fn rebuild(
     snapshots: Arc<dyn Snapshots>,
     meta: SnapshotMeta,
-    machine: MachineFactory,
+    factory: MachineFactory,
 ) -> Result<ReplicatedState, StorageError> {
     let work = move || {
-        let mut state = ReplicatedState::new(machine());
+        let mut state = ReplicatedState::new(factory());
         restore(&mut state, &*snapshots, &meta)?;
         Ok(state)
     };

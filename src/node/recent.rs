@@ -23,7 +23,7 @@ pub struct RefusedVote {
     pub why: VoteRefusal,
 }
 
-/// A term that a node led.
+/// A term in which this node was the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedTerm {
     pub term: Term,
@@ -47,7 +47,8 @@ pub struct ReplacedRun {
 /// A node's recent elections, leadership terms and log truncations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recent {
-    /// The newest refused vote for each candidate, since the node last knew a leader.
+    /// The last vote request that this node refused from each candidate. The list is cleared when
+    /// the node learns of a leader.
     pub refused: Vec<RefusedVote>,
     /// The number of elections that the node has started since it last knew a leader.
     pub campaigns: u32,
@@ -61,7 +62,7 @@ pub struct Recent {
     pub is_busy: bool,
 }
 
-fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
+fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
     if list.len() == max {
         list.remove(0);
     }
@@ -70,23 +71,23 @@ fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
 
 impl Recent {
     /// Updates the history from a protocol event.
-    pub(super) fn event(&mut self, event: &Event) {
+    pub(super) fn record_event(&mut self, event: &Event) {
         match event.kind {
             EventKind::VoteRefused { candidate, pre, why } => {
                 let refused = RefusedVote { candidate, pre_vote: pre, why };
-                match self.refused.iter_mut().find(|one| one.candidate == candidate) {
-                    Some(before) => *before = refused,
-                    None => push(&mut self.refused, refused, REFUSED_MAX),
+                match self.refused.iter_mut().find(|vote| vote.candidate == candidate) {
+                    Some(previous) => *previous = refused,
+                    None => push_bounded(&mut self.refused, refused, REFUSED_MAX),
                 }
             }
             EventKind::Voted { candidate } | EventKind::PreVoteGranted { candidate } => {
-                self.refused.retain(|one| one.candidate != candidate);
+                self.refused.retain(|vote| vote.candidate != candidate);
             }
             EventKind::BecameCandidate => self.campaigns = self.campaigns.saturating_add(1),
             EventKind::BecameFollower { leader: Some(_) } => self.on_leader_known(),
             EventKind::BecameLeader => {
                 self.on_leader_known();
-                push(&mut self.led, LedTerm { term: event.term, ended: None }, LED_MAX);
+                push_bounded(&mut self.led, LedTerm { term: event.term, ended: None }, LED_MAX);
             }
             EventKind::SteppedDown { why } => {
                 self.transfer = None;
@@ -96,7 +97,7 @@ impl Recent {
             }
             EventKind::Truncated { from, to } => {
                 let by = if let Cause::Message { from, .. } = event.cause { Some(from) } else { None };
-                push(&mut self.replaced, ReplacedRun { from, to, by, term: event.term }, REPLACED_MAX);
+                push_bounded(&mut self.replaced, ReplacedRun { from, to, by, term: event.term }, REPLACED_MAX);
             }
             EventKind::TransferStarted { to } => self.transfer = Some(to),
             EventKind::TransferFailed { .. } => self.transfer = None,

@@ -1,5 +1,5 @@
-//! Writes two extra facts to the store: the commit index, and a leader's report that this node's
-//! log has lost entries.
+//! Saves two facts that Raft itself does not persist: the commit index, and whether a leader has
+//! reported that this node's log lost entries.
 
 use super::Node;
 use super::writer::Job;
@@ -8,7 +8,7 @@ use crate::raft::Index;
 /// The minimum cluster time between two records of the commit index, in microseconds.
 const COMMIT_RECORD_INTERVAL_US: u64 = 100_000;
 
-/// The last recorded commit index, and when the next may be recorded.
+/// Limits how often the commit index is saved to disk.
 #[derive(Debug, Default)]
 pub(crate) struct StoreNotes {
     committed: Index,
@@ -16,8 +16,9 @@ pub(crate) struct StoreNotes {
 }
 
 impl StoreNotes {
-    /// Queues the commit index and any report of lost entries for writing, if they are due. Call
-    /// this after each `Node::turn`, before queuing the writes that the call produced.
+    /// Queues a disk write if a leader has reported that this node lost entries, or if the commit
+    /// index is due to be saved. Call this after each `Node::turn`, before queuing that call's log
+    /// writes.
     pub(crate) fn after_turn(&mut self, now_us: u64, node: &mut Node, send: &mut impl FnMut(Job)) {
         if let Some(lost_index) = node.raft.take_reported_loss() {
             let reason =

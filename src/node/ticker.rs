@@ -8,9 +8,9 @@ use crate::raft::{TICK_US, Ticks};
 
 /// A node is idle after this many microseconds of cluster time with nothing but heartbeats.
 const IDLE_AFTER_US: u64 = 1_000_000;
-/// The most ticks that an idle node sleeps through. The limit keeps its status reports fresh. A
-/// lower limit would put the timer less than 64 ms away, and tokio would then wake a follower
-/// between heartbeats to update its timer wheel.
+/// The maximum number of ticks that an idle node sleeps through, so that its status reports stay
+/// fresh. Do not lower this value: when a timer is less than 64 ms away, tokio wakes the thread an
+/// extra time to update its timer wheel.
 const SLEEP_TICKS_MAX: Ticks = 12;
 
 /// The ticks of one node. All times are cluster time in microseconds.
@@ -18,15 +18,15 @@ const SLEEP_TICKS_MAX: Ticks = 12;
 pub(super) struct Ticker {
     next_us: u64,
     /// The number of upcoming ticks that the node will sleep through.
-    asleep: Ticks,
+    ticks_to_skip: Ticks,
     busy_at_us: u64,
-    /// The last second in which the node woke while idle.
+    /// The time of the node's last idle wake-up, in whole seconds of cluster time.
     idle_second: u64,
 }
 
 impl Ticker {
     pub(super) const fn new(now_us: u64) -> Self {
-        Self { next_us: now_us + TICK_US, asleep: 0, busy_at_us: now_us, idle_second: 0 }
+        Self { next_us: now_us + TICK_US, ticks_to_skip: 0, busy_at_us: now_us, idle_second: 0 }
     }
 
     /// Records that the node has done work other than heartbeats.
@@ -47,16 +47,16 @@ impl Ticker {
     /// Returns the time at which the node must wake. `idle_ticks` returns the number of ticks for
     /// which the Raft core has nothing to do.
     pub(super) fn wake_at_us(&mut self, idle_ticks: impl FnOnce() -> Ticks) -> u64 {
-        self.asleep = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
-        self.next_us + self.asleep * TICK_US
+        self.ticks_to_skip = if self.is_idle() { idle_ticks().min(SLEEP_TICKS_MAX) } else { 0 };
+        self.next_us + self.ticks_to_skip * TICK_US
     }
 
     /// Consumes the next tick that the node has slept through, and returns its time.
-    pub(super) const fn slept_through(&mut self, now_us: u64) -> Option<u64> {
-        if self.asleep == 0 || self.next_us > now_us {
+    pub(super) const fn take_skipped(&mut self, now_us: u64) -> Option<u64> {
+        if self.ticks_to_skip == 0 || self.next_us > now_us {
             return None;
         }
-        self.asleep -= 1;
+        self.ticks_to_skip -= 1;
         self.next_us += TICK_US;
         Some(self.next_us - TICK_US)
     }
@@ -87,11 +87,11 @@ mod tests {
     }
 
     #[test]
-    fn idle_node_replays_only_ticks_it_planned_to_skip() {
+    fn ticker_replays_ticks_after_idle_sleep_but_not_after_process_pause() {
         let mut ticker = Ticker::new(0);
         assert_eq!(ticker.wake_at_us(|| 4), TICK_US);
         let at = |ticks| IDLE_AFTER_US + ticks * TICK_US;
-        let slept = |ticker: &mut Ticker, until| std::iter::from_fn(|| ticker.slept_through(until)).collect::<Vec<_>>();
+        let slept = |ticker: &mut Ticker, until| std::iter::from_fn(|| ticker.take_skipped(until)).collect::<Vec<_>>();
         ticker.take_due(at(0));
         assert_eq!(ticker.wake_at_us(|| 4), at(5));
         assert_eq!(slept(&mut ticker, at(2)), [at(1), at(2)], "a message wakes it early");

@@ -1,7 +1,7 @@
 //! Writes the trace of a node while it runs.
 //!
-//! A [`Tracer`] sees the inputs and outputs of every turn. A vote is traced when its write is
-//! durable, an entry when its write is requested, and an applied entry when the core reports it.
+//! A [`Tracer`] sees all inputs and outputs of a node. A vote is traced once it is durable. A log
+//! entry is traced when its write is requested, and again when it is applied.
 //!
 //! A node never waits for its trace. Lines that do not fit in the queue are counted, and a gap
 //! record precedes the next line. A node's lines are numbered from 1, across restarts.
@@ -32,15 +32,16 @@ struct Counters {
 #[derive(Clone, Debug)]
 pub struct TraceSink {
     lines: SyncSender<TraceLine>,
-    messages: bool,
+    traces_messages: bool,
     nodes: Arc<Mutex<BTreeMap<NodeId, Arc<Counters>>>>,
 }
 
 impl TraceSink {
-    /// Writes to `lines`, with a line for each message if `messages` is set.
+    /// Creates a sink that sends trace lines to `lines`. Raft messages are traced only if
+    /// `traces_messages` is set.
     #[must_use]
-    pub fn new(lines: SyncSender<TraceLine>, messages: bool) -> Self {
-        Self { lines, messages, nodes: Arc::default() }
+    pub fn new(lines: SyncSender<TraceLine>, traces_messages: bool) -> Self {
+        Self { lines, traces_messages, nodes: Arc::default() }
     }
 
     /// The sink for one node, the same across restarts.
@@ -54,8 +55,8 @@ impl TraceSink {
         lock(&self.nodes)
     }
 
-    /// Returns a gap record for each node whose last trace lines were dropped, since no later line
-    /// will report that loss.
+    /// Returns a `Gap` record for each node whose final trace lines were dropped. Call this when
+    /// the trace ends, because dropped lines are otherwise reported only along with the next line.
     #[must_use]
     pub fn last_gaps(&self) -> Vec<TraceLine> {
         let gap = |(node, counters): (&NodeId, &Arc<Counters>)| {
@@ -117,11 +118,11 @@ pub struct Tracer {
     is_leader: bool,
     applied: Index,
     /// The position and command hash of each entry that is not applied yet.
-    stored: BTreeMap<Index, (LogPosition, Digest)>,
+    unapplied: BTreeMap<Index, (LogPosition, Digest)>,
     /// Writes that are not durable yet.
     writes: VecDeque<PendingWrite>,
     installing: Option<SnapshotMeta>,
-    /// Newest known epoch of each peer.
+    /// The highest epoch (start count) seen from each peer.
     epochs: BTreeMap<NodeId, Epoch>,
 }
 
@@ -138,21 +139,21 @@ impl Tracer {
             is_leader: false,
             sink,
             applied,
-            stored: BTreeMap::new(),
+            unapplied: BTreeMap::new(),
             writes: VecDeque::new(),
             installing: None,
             epochs: BTreeMap::new(),
         };
         for entry in recovered.entries.iter().filter(|entry| entry.index > applied) {
-            tracer.store(entry);
+            tracer.track_entry(entry);
         }
         tracer.write(at_us, boot);
         tracer
     }
 
-    fn store(&mut self, entry: &Entry) -> Digest {
+    fn track_entry(&mut self, entry: &Entry) -> Digest {
         let hash = command_hash(&entry.command);
-        self.stored.insert(entry.index, (entry.position(), hash));
+        self.unapplied.insert(entry.index, (entry.position(), hash));
         hash
     }
 
@@ -160,12 +161,12 @@ impl Tracer {
         self.sink.write(at_us, record);
     }
 
-    /// Traces the inputs for one call to `Node::turn`. Call this first.
+    /// Traces a batch of inputs. Call this before passing them to `Node::turn`.
     pub fn inputs(&mut self, at_us: u64, inputs: &[NodeInput]) {
         for input in inputs {
             match input {
-                NodeInput::Receive(envelope) => self.received(at_us, envelope),
-                NodeInput::Persisted(point) => self.persisted(at_us, point.number),
+                NodeInput::Receive(envelope) => self.trace_received(at_us, envelope),
+                NodeInput::Persisted(point) => self.trace_persisted(at_us, point.number),
                 NodeInput::Tick
                 | NodeInput::Submit { .. }
                 | NodeInput::InSession { .. }
@@ -184,17 +185,17 @@ impl Tracer {
         }
     }
 
-    fn received(&mut self, at_us: u64, envelope: &Envelope) {
-        let known = self.epochs.entry(envelope.from).or_default();
-        *known = envelope.epoch.max(*known);
-        if self.sink.sink.messages {
+    fn trace_received(&mut self, at_us: u64, envelope: &Envelope) {
+        let newest_epoch = self.epochs.entry(envelope.from).or_default();
+        *newest_epoch = envelope.epoch.max(*newest_epoch);
+        if self.sink.sink.traces_messages {
             let message = message::message(envelope, None);
             self.write(at_us, TraceRecord::Recv { from: envelope.from, message });
         }
     }
 
     /// Traces the effects of all writes up to `number`, which are now durable.
-    fn persisted(&mut self, at_us: u64, number: u64) {
+    fn trace_persisted(&mut self, at_us: u64, number: u64) {
         while let Some(pending) = self.writes.pop_front_if(|pending| pending.number <= number) {
             match pending.hard_state {
                 Some(HardState { current_term: term, voted_for: Some(candidate) }) => {
@@ -218,8 +219,9 @@ impl Tracer {
     /// Traces the outputs of one call to `Node::turn`. `causes_of_sends` has the cause of each sent
     /// message, in order.
     pub fn outputs(&mut self, at_us: u64, causes_of_sends: &[Cause], outputs: &[NodeOutput]) {
-        // Trace `Durable` events first, so that they precede the messages that waited for them. Do
-        // not move them ahead of a snapshot installation, which replaces the log.
+        // Trace `Durable` events first, so that they precede the messages that were waiting for the
+        // disk. Events after a snapshot installation keep their place, because they refer to the
+        // new log.
         let is_installed = |output: &NodeOutput| {
             matches!(output, NodeOutput::Event(Event { kind: EventKind::SnapshotInstalled { .. }, .. }))
         };
@@ -236,7 +238,7 @@ impl Tracer {
             match output {
                 NodeOutput::Send(envelope) => {
                     let cause = causes.next();
-                    if self.sink.sink.messages {
+                    if self.sink.sink.traces_messages {
                         let cause = cause.map(|cause| message::cause(cause, |from| self.epochs.get(&from).copied()));
                         let message = message::message(envelope, cause);
                         self.write(at_us, TraceRecord::Send { to: envelope.to, message });
@@ -248,16 +250,17 @@ impl Tracer {
                         self.truncate(at_us, *term, *from);
                         traced = traced.min(from.previous());
                     }
-                    // The node outputs a disk write after the related events and messages, but the
-                    // trace must show the write's entries before them.
+                    // Look ahead to the disk write that contains the appended entries, and trace
+                    // them now. The trace must show entries before any event or message that refers
+                    // to them.
                     EventKind::Appended { last, .. } => {
-                        let (until, persist) = write_after(&outputs[output_index + 1..]);
+                        let (last_kept, persist) = next_write(&outputs[output_index + 1..]);
                         if let Some(persist) = persist {
-                            self.trace_entries(at_us, *term, persist, traced, last.index.min(until));
-                            traced = last.index.min(until);
+                            self.trace_entries(at_us, *term, persist, traced, last.index.min(last_kept));
+                            traced = last.index.min(last_kept);
                         }
                     }
-                    kind => self.event(at_us, *term, kind),
+                    kind => self.trace_event(at_us, *term, kind),
                 },
                 NodeOutput::Persist(persist) => {
                     self.trace_entries(at_us, persist.point.term, persist, traced, Index(u64::MAX));
@@ -277,16 +280,16 @@ impl Tracer {
     }
 
     fn truncate(&mut self, at_us: u64, term: Term, from: Index) {
-        self.stored.split_off(&from);
+        self.unapplied.split_off(&from);
         self.write(at_us, TraceRecord::Truncate { term, from });
     }
 
-    /// Traces the entries of a write in the index range `(after, last]` as appended in `term`.
+    /// Writes an `Append` record for each entry of `persist` in the index range `(after, last]`.
     fn trace_entries(&mut self, at_us: u64, term: Term, persist: &Persist, after: Index, last: Index) {
         let entries = &persist.entries;
         let start = entries.partition_point(|entry| entry.index <= after);
         for entry in entries[start..].iter().take_while(|entry| entry.index <= last) {
-            let hash = self.store(entry);
+            let hash = self.track_entry(entry);
             self.write(at_us, TraceRecord::Append { term, at: entry.position(), hash });
         }
     }
@@ -308,7 +311,7 @@ impl Tracer {
         });
     }
 
-    fn event(&mut self, at_us: u64, term: Term, kind: &EventKind) {
+    fn trace_event(&mut self, at_us: u64, term: Term, kind: &EventKind) {
         match kind {
             EventKind::Durable { index } => self.write(at_us, TraceRecord::Durable { index: *index }),
             EventKind::BecameLeader => {
@@ -330,7 +333,7 @@ impl Tracer {
             EventKind::Applied { index } => {
                 while self.applied < *index {
                     self.applied = self.applied.next();
-                    if let Some((at, hash)) = self.stored.remove(&self.applied) {
+                    if let Some((at, hash)) = self.unapplied.remove(&self.applied) {
                         self.write(at_us, TraceRecord::Apply { at, hash });
                     }
                 }
@@ -339,7 +342,7 @@ impl Tracer {
                 if let Some(meta) = self.installing.take_if(|meta| meta.last == *last) {
                     self.members = meta.configuration;
                     self.applied = last.index;
-                    self.stored.clear();
+                    self.unapplied.clear();
                     self.write(at_us, TraceRecord::Snapshot { last: *last, digest: meta.digest, installed: true });
                 }
             }
@@ -353,18 +356,18 @@ impl Tracer {
     }
 }
 
-/// Finds the next disk write in `outputs`. Returns the highest log index that survives any
-/// truncation before that write, and the write itself.
-fn write_after(outputs: &[NodeOutput]) -> (Index, Option<&Persist>) {
-    let mut until = Index(u64::MAX);
+/// Returns `(last_kept, write)`, where `write` is the next disk write in `outputs`. If the log is
+/// truncated before that write, `last_kept` is the last index that remains.
+fn next_write(outputs: &[NodeOutput]) -> (Index, Option<&Persist>) {
+    let mut last_kept = Index(u64::MAX);
     for output in outputs {
         match output {
             NodeOutput::Event(Event { kind: EventKind::Truncated { from, .. }, .. }) => {
-                until = until.min(from.previous());
+                last_kept = last_kept.min(from.previous());
             }
-            NodeOutput::Persist(persist) => return (until, Some(persist)),
+            NodeOutput::Persist(persist) => return (last_kept, Some(persist)),
             _ => {}
         }
     }
-    (until, None)
+    (last_kept, None)
 }

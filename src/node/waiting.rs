@@ -1,4 +1,5 @@
-//! Tracks the clients that are waiting for an outcome (paper §8). Each ticket gets exactly one.
+//! Tracks the client requests that are waiting for a reply (paper §8). Each request gets exactly
+//! one reply.
 //!
 //! A command is applied, not applied, or its outcome is unknown. It is *not applied* if another
 //! entry was applied at its index. It is *unknown* if the request times out first, because the
@@ -11,10 +12,10 @@ use crate::raft::{COMMAND_BYTES_MAX, Index, LogPosition, Outcome, Ticket};
 use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
 
-type Answer<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
+type ReplyFn<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
 
 #[derive(Debug)]
-enum Wait {
+enum RequestState {
     /// A command, with its position once it is in the log.
     Command(Option<LogPosition>),
     /// A read that is waiting for the leader's confirmation.
@@ -28,7 +29,7 @@ enum Wait {
 pub(super) struct WaitingClients {
     timeout_us: u64,
     /// The deadline (in microseconds of cluster time) and state of each pending request.
-    tickets: QueueMap<Ticket, (u64, Wait)>,
+    tickets: QueueMap<Ticket, (u64, RequestState)>,
     /// The waiting commands, keyed by index and term, because commands from different terms may
     /// share an index.
     commands: QueueMap<(Index, crate::raft::Term), Ticket>,
@@ -53,32 +54,31 @@ impl WaitingClients {
         (self.commands.len(), self.commands.iter().next().map(|((index, _), _)| index))
     }
 
-    /// Adds a client with a command.
     pub(super) fn add_command(&mut self, now_us: u64, ticket: Ticket) {
-        self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Command(None)));
+        self.tickets.insert(ticket, (now_us + self.timeout_us, RequestState::Command(None)));
     }
 
-    /// Adds a client with a query.
+    /// Registers a linearizable read.
     pub(super) fn add_query(&mut self, now_us: u64, ticket: Ticket, query: Bytes) {
-        self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Query(query)));
+        self.tickets.insert(ticket, (now_us + self.timeout_us, RequestState::Query(query)));
     }
 
-    /// Adds a client that only waits for the state machine.
+    /// Registers a local read, which needs no confirmation from the leader.
     pub(super) fn add_local_read(&mut self, now_us: u64, ticket: Ticket) {
-        self.tickets.insert(ticket, (now_us + self.timeout_us, Wait::Machine));
+        self.tickets.insert(ticket, (now_us + self.timeout_us, RequestState::Machine));
     }
 
     /// Handles the core's reply to a request. Returns the query if the state machine may now answer
     /// it.
-    pub(super) fn on_core_reply(&mut self, ticket: Ticket, outcome: Outcome, answer: Answer<'_>) -> Option<Bytes> {
-        let (_, wait) = self.tickets.get_mut(ticket)?;
-        let client_outcome = match (outcome, &mut *wait) {
-            (Outcome::Appended(position), Wait::Command(at)) => {
-                *at = Some(position);
+    pub(super) fn on_core_reply(&mut self, ticket: Ticket, outcome: Outcome, answer: ReplyFn<'_>) -> Option<Bytes> {
+        let (_, state) = self.tickets.get_mut(ticket)?;
+        let client_outcome = match (outcome, &mut *state) {
+            (Outcome::Appended(position), RequestState::Command(appended_at)) => {
+                *appended_at = Some(position);
                 self.commands.insert((position.index, position.term), ticket);
                 mutant!("reply_on_append", return None, ClientOutcome::Applied { position, reply: Bytes::new() })
             }
-            (Outcome::NotLeader { leader }, _) | (Outcome::ReadAborted { leader }, Wait::Command(_)) => {
+            (Outcome::NotLeader { leader }, _) | (Outcome::ReadAborted { leader }, RequestState::Command(_)) => {
                 ClientOutcome::NotLeader { leader }
             }
             (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { why: refusal.into() },
@@ -88,17 +88,17 @@ impl WaitingClients {
                 ClientOutcome::NotApplied { why: why.into() }
             }
             (Outcome::Busy { uncommitted_bytes }, _) => ClientOutcome::Busy { uncommitted_bytes },
-            (Outcome::ReadReady(_), Wait::Query(query)) => {
+            (Outcome::ReadReady(_), RequestState::Query(query)) => {
                 let query = std::mem::take(query);
-                *wait = Wait::Machine;
+                *state = RequestState::Machine;
                 return Some(query);
             }
-            (Outcome::ReadAborted { .. }, Wait::Query(_)) => {
+            (Outcome::ReadAborted { .. }, RequestState::Query(_)) => {
                 ClientOutcome::ReadFailed { why: "no leader confirmed the read".into() }
             }
-            (Outcome::ReadReady(_), Wait::Command(_))
-            | (Outcome::Appended(_), Wait::Query(_))
-            | (Outcome::Appended(_) | Outcome::ReadReady(_) | Outcome::ReadAborted { .. }, Wait::Machine)
+            (Outcome::ReadReady(_), RequestState::Command(_))
+            | (Outcome::Appended(_), RequestState::Query(_))
+            | (Outcome::Appended(_) | Outcome::ReadReady(_) | Outcome::ReadAborted { .. }, RequestState::Machine)
             | (Outcome::Transferred(_), _) => return None,
         };
         self.tickets.remove(ticket);
@@ -107,15 +107,15 @@ impl WaitingClients {
     }
 
     /// Delivers the state machine's reply to a query, if the client is still waiting.
-    pub(super) fn on_query_reply(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: Answer<'_>) {
+    pub(super) fn on_query_reply(&mut self, ticket: Ticket, outcome: ClientOutcome, answer: ReplyFn<'_>) {
         if self.tickets.remove(ticket).is_some() {
             answer(ticket, outcome);
         }
     }
 
-    /// Delivers the outcome of the entry at `position` to the client that proposed it. Clients
-    /// waiting for any other entry up to that index are told that their command was not applied.
-    pub(super) fn on_applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: Answer<'_>) {
+    /// Replies to the client that proposed the entry at `position`. Any other pending command at or
+    /// below that index was overwritten, so its client is told that it was not applied.
+    pub(super) fn on_applied(&mut self, position: LogPosition, outcome: ClientOutcome, answer: ReplyFn<'_>) {
         let mut outcome = Some(outcome);
         while let Some(((index, term), ticket)) = self.commands.pop_first_if(|(index, _), _| index <= position.index) {
             if self.tickets.remove(ticket).is_none() {
@@ -135,7 +135,7 @@ impl WaitingClients {
 
     /// Reports an unknown outcome for commands up to index `last`, because a snapshot has replaced
     /// their entries.
-    pub(super) fn on_snapshot_installed(&mut self, last: Index, answer: Answer<'_>) {
+    pub(super) fn on_snapshot_installed(&mut self, last: Index, answer: ReplyFn<'_>) {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
                 let why = "a snapshot from the leader replaced the log in the meantime".into();
@@ -153,10 +153,10 @@ impl WaitingClients {
 
     /// Fails the requests that have timed out. Only the front of the queue is checked, because
     /// requests are in deadline order to within one tick.
-    pub(super) fn expire(&mut self, now_us: u64, answer: Answer<'_>) {
-        while let Some((ticket, (_, wait))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
-            let outcome = match wait {
-                Wait::Command(appended) => {
+    pub(super) fn expire(&mut self, now_us: u64, answer: ReplyFn<'_>) {
+        while let Some((ticket, (_, state))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
+            let outcome = match state {
+                RequestState::Command(appended) => {
                     let why = match appended {
                         Some(position) => {
                             self.commands.remove((position.index, position.term));
@@ -170,8 +170,12 @@ impl WaitingClients {
                         ClientOutcome::NotApplied { why }
                     )
                 }
-                Wait::Query(_) => ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() },
-                Wait::Machine => ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() },
+                RequestState::Query(_) => {
+                    ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() }
+                }
+                RequestState::Machine => {
+                    ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() }
+                }
             };
             answer(ticket, outcome);
         }

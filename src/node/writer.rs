@@ -15,15 +15,15 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::group::{Group, GroupPace};
+use super::group::{Group, GroupCommitDelay};
 use crate::raft::{Base, Persist, SyncPoint};
 use crate::storage::faulty::{FaultHandle, Sleep};
 use crate::storage::mark::SYNC_INTERVAL;
 use crate::storage::{Loaded, Snapshots, Storage, StorageError};
 use crate::util::mutants::mutant;
 
-/// A function that opens the store on the writer thread. It receives the sleep function that
-/// injected disk delays use.
+/// A function that opens the store on the writer thread. Its argument is the sleep function to use
+/// for injected disk delays.
 pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
 
 /// An answer from the writer thread.
@@ -34,7 +34,7 @@ pub enum DiskReply {
     Persisted {
         /// The last write of the group.
         point: SyncPoint,
-        /// Duration of the group in real time, in microseconds.
+        /// The real time that writing and syncing took, in microseconds.
         took_us: u64,
     },
     /// The store failed and will not be used again.
@@ -47,16 +47,17 @@ pub enum Job {
     Persist(Box<Persist>),
     /// Record that the log is committed up to this entry.
     Committed(Base),
-    /// Record why the log is incomplete.
+    /// Record that the log may have lost entries, with the reason.
     BeginQuarantine(String),
-    /// Record that the log is complete again.
+    /// Record that the log has regained all entries that it had lost.
     EndQuarantine,
 }
 
-/// The writer thread of a running node. Dropping it is a crash: queued writes are discarded.
+/// The writer thread of a running node. Dropping this handle discards the queued writes, as a crash
+/// would.
 pub(crate) struct Writer {
     queue: Option<mpsc::Sender<Job>>,
-    dead: Arc<AtomicBool>,
+    has_crashed: Arc<AtomicBool>,
     faults: FaultHandle,
     thread: Option<JoinHandle<()>>,
 }
@@ -67,24 +68,22 @@ impl Writer {
         name: String,
         open: OpenStore,
         faults: FaultHandle,
-        answers: UnboundedSender<DiskReply>,
+        replies: UnboundedSender<DiskReply>,
     ) -> std::io::Result<Self> {
         faults.revive();
         let (queue, jobs) = mpsc::channel();
-        let dead = Arc::new(AtomicBool::new(false));
+        let has_crashed = Arc::new(AtomicBool::new(false));
         let thread = std::thread::Builder::new().name(name).spawn({
-            let dead = Arc::clone(&dead);
-            move || run(open, &jobs, &dead, &answers)
+            let has_crashed = Arc::clone(&has_crashed);
+            move || run(open, &jobs, &has_crashed, &replies)
         })?;
-        Ok(Self { queue: Some(queue), dead, faults, thread: Some(thread) })
+        Ok(Self { queue: Some(queue), has_crashed, faults, thread: Some(thread) })
     }
 
-    /// Queues a write.
     pub(crate) fn persist(&self, persist: Persist) {
         self.send(Job::Persist(Box::new(persist)));
     }
 
-    /// Queues a job.
     pub(crate) fn send(&self, job: Job) {
         if let Some(queue) = &self.queue {
             // If the thread has exited, it has already reported the reason.
@@ -92,7 +91,7 @@ impl Writer {
         }
     }
 
-    /// Discards queued writes and returns the thread, to wait for its end.
+    /// Discards the queued writes, and returns the thread's handle for the caller to join.
     #[must_use]
     pub(crate) fn crash(mut self) -> Option<JoinHandle<()>> {
         self.mark_crashed();
@@ -100,17 +99,15 @@ impl Writer {
         self.thread.take()
     }
 
-    /// Lets the thread finish queued writes and returns it, to wait for its end.
+    /// Lets the thread finish the queued writes, and returns its handle for the caller to join.
     #[must_use]
     pub(crate) fn finish(mut self) -> Option<JoinHandle<()>> {
         self.queue = None;
         self.thread.take()
     }
-}
 
-impl Writer {
     fn mark_crashed(&self) {
-        self.dead.store(true, Ordering::Relaxed);
+        self.has_crashed.store(true, Ordering::Relaxed);
         self.faults.abandon();
     }
 }
@@ -125,24 +122,29 @@ impl Drop for Writer {
 
 /// The body of the writer thread: opens the store, then executes jobs until the queue closes or the
 /// store fails.
-pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, answers: &UnboundedSender<DiskReply>) {
-    let opened = open(sleep_while_alive(Arc::clone(dead))).and_then(|mut storage| {
+pub fn run(
+    open: OpenStore,
+    jobs: &mpsc::Receiver<Job>,
+    has_crashed: &Arc<AtomicBool>,
+    replies: &UnboundedSender<DiskReply>,
+) {
+    let opened = open(sleep_while_alive(Arc::clone(has_crashed))).and_then(|mut storage| {
         let loaded = storage.load()?;
         Ok((storage, loaded))
     });
     let mut storage = match opened {
         Ok((storage, loaded)) => {
             let snapshots = storage.snapshots();
-            let _ = answers.send(DiskReply::Opened(Box::new(loaded), snapshots, storage.committed()));
+            let _ = replies.send(DiskReply::Opened(Box::new(loaded), snapshots, storage.committed()));
             storage
         }
         Err(error) => {
-            let _ = answers.send(DiskReply::Failed(error));
+            let _ = replies.send(DiskReply::Failed(error));
             return;
         }
     };
     let mut was_idle = true;
-    let mut pace = GroupPace::default();
+    let mut delay = GroupCommitDelay::default();
     loop {
         let queued = jobs.try_recv().ok();
         let was_queued = queued.is_some();
@@ -151,38 +153,38 @@ pub fn run(open: OpenStore, jobs: &mpsc::Receiver<Job>, dead: &Arc<AtomicBool>, 
             Ok(Some(first)) => first,
             Ok(None) => return,
             Err(error) => {
-                let _ = answers.send(DiskReply::Failed(error));
+                let _ = replies.send(DiskReply::Failed(error));
                 return;
             }
         };
         was_idle = false;
         let mut group = Group::begin(first, jobs);
-        pace.gather(&mut group, jobs, was_queued);
+        delay.wait_for_more(&mut group, jobs, was_queued);
         let started = Instant::now();
         mutant!("ack_before_write", (), {
             if let Some(last) = group.writes.last() {
-                let _ = answers.send(DiskReply::Persisted { point: last.point, took_us: 0 });
+                let _ = replies.send(DiskReply::Persisted { point: last.point, took_us: 0 });
             }
         });
         let result = group.store(&mut *storage);
-        if dead.load(Ordering::Relaxed) {
+        if has_crashed.load(Ordering::Relaxed) {
             return;
         }
         if !group.writes.is_empty() {
-            pace.wrote(&group.writes, started.elapsed());
+            delay.record_write(&group.writes, started.elapsed());
         }
         match (result, group.writes.last()) {
             (Ok(()), Some(last)) => {
                 let took_us = started.elapsed().as_micros() as u64;
-                let _ = answers.send(DiskReply::Persisted { point: last.point, took_us });
+                let _ = replies.send(DiskReply::Persisted { point: last.point, took_us });
                 if let Err(error) = storage.settle() {
-                    let _ = answers.send(DiskReply::Failed(error));
+                    let _ = replies.send(DiskReply::Failed(error));
                     return;
                 }
             }
             (Ok(()), None) => {}
             (Err(error), _) => {
-                let _ = answers.send(DiskReply::Failed(error));
+                let _ = replies.send(DiskReply::Failed(error));
                 return;
             }
         }
@@ -207,10 +209,10 @@ fn next_job(
 }
 
 /// Sleeps in small steps, so that a crash of the node ends the sleep.
-fn sleep_while_alive(dead: Arc<AtomicBool>) -> Sleep {
+fn sleep_while_alive(has_crashed: Arc<AtomicBool>) -> Sleep {
     Arc::new(move |duration: Duration| {
         let started = Instant::now();
-        while !dead.load(Ordering::Relaxed) {
+        while !has_crashed.load(Ordering::Relaxed) {
             let Some(left) = duration.checked_sub(started.elapsed()).filter(|left| !left.is_zero()) else { return };
             std::thread::sleep(left.min(Duration::from_millis(5)));
         }
@@ -223,9 +225,9 @@ mod tests {
     use crate::raft::{Index, Term};
 
     /// A store that signals each call to `idle`.
-    struct Idle(mpsc::Sender<()>);
+    struct IdleSignalingStore(mpsc::Sender<()>);
 
-    impl Storage for Idle {
+    impl Storage for IdleSignalingStore {
         fn load(&mut self) -> Result<Loaded, StorageError> {
             Ok(Loaded { recovered: crate::raft::Recovered::default(), notes: Vec::new(), store: 0 })
         }
@@ -256,9 +258,9 @@ mod tests {
     #[test]
     fn writer_calls_store_idle_hook_once_after_last_write() {
         let (idle_sender, idle) = mpsc::channel();
-        let (answers, _answers) = tokio::sync::mpsc::unbounded_channel();
-        let open: OpenStore = Box::new(|_| Ok(Box::new(Idle(idle_sender))));
-        let writer = Writer::start("writer".to_owned(), open, FaultHandle::new(1), answers).unwrap();
+        let (replies, _receiver) = tokio::sync::mpsc::unbounded_channel();
+        let open: OpenStore = Box::new(|_| Ok(Box::new(IdleSignalingStore(idle_sender))));
+        let writer = Writer::start("writer".to_owned(), open, FaultHandle::new(1), replies).unwrap();
         assert_eq!(idle.recv_timeout(3 * SYNC_INTERVAL), Err(RecvTimeoutError::Timeout), "nothing was written");
         let point = SyncPoint { number: 1, term: Term(0), index: Index(0) };
         writer.persist(Persist {

@@ -94,8 +94,9 @@ mod tests {
     use super::{Purpose, check, is_loopback, is_same};
 
     #[test]
-    fn address_validity_depends_on_purpose() {
-        let accepted = |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|to| check(text, to).is_ok());
+    fn address_check_allows_port_zero_and_wildcards_only_where_usable() {
+        let accepted =
+            |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|purpose| check(text, purpose).is_ok());
         for text in ["10.0.0.1:7001", "node-1.example_a.org.:1", "[::1]:7001", "[fe80::1%2]:65535"] {
             assert_eq!(accepted(text), [true; 3], "{text}");
         }
@@ -111,11 +112,11 @@ mod tests {
 
     #[test]
     fn is_loopback_recognizes_loopback_addresses() {
-        for near in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
-            assert!(is_loopback(near), "{near}");
+        for local in ["127.0.0.1:7102", "[::1]:7101", "localhost:7101", "127.7.7.7:1", "[::ffff:127.0.0.1]:7101"] {
+            assert!(is_loopback(local), "{local}");
         }
-        for far in ["10.0.0.1:7101", "[2001:db8::1]:7101", "node-1:7101", "localhost.example:7101", "0.0.0.0:7101"] {
-            assert!(!is_loopback(far), "{far}");
+        for remote in ["10.0.0.1:7101", "[2001:db8::1]:7101", "node-1:7101", "localhost.example:7101", "0.0.0.0:7101"] {
+            assert!(!is_loopback(remote), "{remote}");
         }
     }
 

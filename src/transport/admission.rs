@@ -35,14 +35,14 @@ pub struct HandshakeLimits {
 pub struct PendingHandshakes {
     limits: HandshakeLimits,
     /// The handshakes in progress, oldest first.
-    pending: Mutex<Vec<Pending>>,
-    admitted: AtomicU64,
+    pending: Mutex<Vec<PendingHandshake>>,
+    next_id: AtomicU64,
     evicted: AtomicU64,
 }
 
 #[derive(Debug)]
-struct Pending {
-    number: u64,
+struct PendingHandshake {
+    id: u64,
     from: IpAddr,
     /// Whether the client has sent a valid message.
     is_valid: bool,
@@ -52,27 +52,27 @@ struct Pending {
 impl PendingHandshakes {
     #[must_use]
     pub const fn new(limits: HandshakeLimits) -> Self {
-        Self { limits, pending: Mutex::new(Vec::new()), admitted: AtomicU64::new(0), evicted: AtomicU64::new(0) }
+        Self { limits, pending: Mutex::new(Vec::new()), next_id: AtomicU64::new(0), evicted: AtomicU64::new(0) }
     }
 
     /// Admits a connection from `from`, evicting an older handshake if a limit is reached.
     #[must_use]
     pub fn admit(self: &Arc<Self>, from: IpAddr) -> Handshake {
-        let number = self.admitted.fetch_add(1, Relaxed);
+        let id = self.next_id.fetch_add(1, Relaxed);
         let evict = CancellationToken::new();
         let mut pending = lock(&self.pending);
         self.evict_if_full(&mut pending, from);
-        pending.push(Pending { number, from, is_valid: false, evict: evict.clone() });
-        Handshake { all: Arc::clone(self), number, evicted: evict }
+        pending.push(PendingHandshake { id, from, is_valid: false, evict: evict.clone() });
+        Handshake { registry: Arc::clone(self), id, evicted: evict }
     }
 
-    fn evict_if_full(&self, pending: &mut Vec<Pending>, from: IpAddr) {
+    fn evict_if_full(&self, pending: &mut Vec<PendingHandshake>, from: IpAddr) {
         let from_same_address = pending.iter().filter(|entry| entry.from == from).count();
         let address_is_full = from_same_address >= self.limits.per_address;
         if !address_is_full && pending.len() < self.limits.total {
             return;
         }
-        let is_evictable = |entry: &Pending| !address_is_full || entry.from == from;
+        let is_evictable = |entry: &PendingHandshake| !address_is_full || entry.from == from;
         let silent = pending.iter().position(|entry| is_evictable(entry) && !entry.is_valid);
         if let Some(oldest) = silent.or_else(|| pending.iter().position(is_evictable)) {
             pending.remove(oldest).evict.cancel();
@@ -96,8 +96,8 @@ impl PendingHandshakes {
 /// A handshake in progress. It counts against the limits until it finishes or is dropped.
 #[derive(Debug)]
 pub struct Handshake {
-    all: Arc<PendingHandshakes>,
-    number: u64,
+    registry: Arc<PendingHandshakes>,
+    id: u64,
     evicted: CancellationToken,
 }
 
@@ -113,25 +113,25 @@ pub enum HandshakeAborted {
 impl Handshake {
     /// Records that the client sent a valid message, so that silent clients are evicted first.
     pub fn mark_valid(&self) {
-        if let Some(entry) = lock(&self.all.pending).iter_mut().find(|entry| entry.number == self.number) {
+        if let Some(entry) = lock(&self.registry.pending).iter_mut().find(|entry| entry.id == self.id) {
             entry.is_valid = true;
         }
     }
 
     /// Runs the handshake's `steps` until they finish, time out or are evicted.
     pub async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, HandshakeAborted> {
-        let done = self.evicted.run_until_cancelled(timeout(self.all.limits.duration, steps)).await;
-        self.leave();
-        done.ok_or(HandshakeAborted::Evicted)?.map_err(|_| HandshakeAborted::TimedOut)
+        let result = self.evicted.run_until_cancelled(timeout(self.registry.limits.duration, steps)).await;
+        self.unregister();
+        result.ok_or(HandshakeAborted::Evicted)?.map_err(|_| HandshakeAborted::TimedOut)
     }
 
-    fn leave(&self) {
-        lock(&self.all.pending).retain(|entry| entry.number != self.number);
+    fn unregister(&self) {
+        lock(&self.registry.pending).retain(|entry| entry.id != self.id);
     }
 }
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        self.leave();
+        self.unregister();
     }
 }

@@ -40,13 +40,13 @@ pub enum AlarmKind {
     LateMessages,
     /// A certificate is near the end of its lifetime, or past it.
     CertificateExpiry,
-    /// Members hold different data. `is_outlier` means that a majority agrees, and that the member
-    /// named in the alarm differs from that majority.
+    /// Members hold different data. If `is_outlier` is set, the member named in the alarm disagrees
+    /// with a majority that holds identical data.
     Diverged { is_outlier: bool },
-    /// A server of another cluster responds at an address. `is_member` means that it is the address
-    /// of the member named in the alarm.
+    /// A server of another cluster responds at one of the addresses. If `is_member` is set, that
+    /// address belongs to the member named in the alarm.
     OtherCluster { is_member: bool },
-    /// A member of a third-party Raft system has this problem, according to that system's replies.
+    /// A third-party Raft system, such as etcd, indicates that one of its members has this problem.
     Reported(Cause),
     /// The server at `address` has a problem, but is not a known member. The node id in such an
     /// alarm has no meaning.
@@ -137,8 +137,8 @@ impl Cause {
         }
     }
 
-    /// Whether this problem can stop a member from taking part in Raft, which would explain missing
-    /// messages or a missing leader.
+    /// Whether this problem can stop a member from taking part in Raft. Such a problem can explain
+    /// missing messages or a missing leader.
     #[must_use]
     pub const fn can_disable(self) -> bool {
         matches!(
@@ -219,7 +219,7 @@ impl Problem {
 
     /// Creates an alarm about a peer of the reporting node.
     #[must_use]
-    pub const fn explain_refused_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
+    pub const fn about_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
         Self { kind, about: Some(peer), text }
     }
 }

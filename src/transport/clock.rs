@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::timer::Timer;
 
-/// How long a once-per-second task waits for [`ClusterClock::idle_second`] before it runs anyway.
-/// The 250 ms margin over one second is longer than an idle node ever sleeps.
+/// The longest time that a once-per-second task waits to be woken by [`ClusterClock::idle_second`].
+/// The extra 250 ms let an idle node finish its current sleep and wake the task first.
 pub(crate) const IDLE_SECOND_TIMEOUT_US: u64 = 1_250_000;
 
 /// A point in real time, on either tokio's clock or the system's.
@@ -58,19 +58,19 @@ fn since_boot() -> Duration {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Setting {
+struct ClockState {
     /// The cluster time at the real time `since`.
     at_us: u64,
     since: Moment,
-    /// The pace is the ratio `cluster / real` of cluster time to real time.
+    /// The clock runs at `cluster / real` times real speed.
     cluster: u32,
     real: u32,
-    stopped: bool,
+    is_stopped: bool,
 }
 
-impl Setting {
+impl ClockState {
     fn now_us(&self) -> u64 {
-        if self.stopped {
+        if self.is_stopped {
             return self.at_us;
         }
         let elapsed_us = self.since.elapsed().as_micros() * u128::from(self.cluster) / u128::from(self.real);
@@ -84,8 +84,7 @@ impl Setting {
     }
 }
 
-/// The speed of one node's clock, which advances by `own` units for every `cluster` units of
-/// cluster time.
+/// The speed of one node's clock relative to the cluster clock, as the fraction `own / cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRate {
     pub own: u32,
@@ -124,20 +123,20 @@ impl Drift {
 /// A handle to the cluster clock. Clones refer to the same clock.
 #[derive(Clone, Debug)]
 pub struct ClusterClock {
-    setting: Arc<watch::Sender<Setting>>,
+    state: Arc<watch::Sender<ClockState>>,
     drift: Arc<watch::Sender<Drift>>,
     idle_second: Arc<Notify>,
 }
 
 impl ClusterClock {
-    /// Creates a running clock at time 0, on which `cluster` units of cluster time pass in `real`
-    /// units of real time. The clock keeps running while the machine is suspended.
+    /// Creates a clock that starts at 0 and runs at `cluster / real` times real speed. The clock
+    /// keeps running while the machine is suspended.
     ///
     /// # Panics
     /// If either argument is zero. Stop the clock instead.
     #[must_use]
     pub fn new(cluster: u32, real: u32) -> Self {
-        Self::since(Moment::SinceBoot(since_boot()), cluster, real)
+        Self::starting_at(Moment::SinceBoot(since_boot()), cluster, real)
     }
 
     /// Like [`Self::new`], but based on tokio's clock, which tests can pause.
@@ -146,16 +145,16 @@ impl ClusterClock {
     /// If either argument is zero.
     #[must_use]
     pub fn on_tokio_time(cluster: u32, real: u32) -> Self {
-        Self::since(Moment::Tokio(Instant::now()), cluster, real)
+        Self::starting_at(Moment::Tokio(Instant::now()), cluster, real)
     }
 
-    fn since(since: Moment, cluster: u32, real: u32) -> Self {
+    fn starting_at(since: Moment, cluster: u32, real: u32) -> Self {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
-        let setting = Setting { at_us: 0, since, cluster, real, stopped: false };
+        let state = ClockState { at_us: 0, since, cluster, real, is_stopped: false };
         let drift = Drift { at_us: 0, since_us: 0, rate: ClockRate::NORMAL };
-        let setting = Arc::new(watch::Sender::new(setting));
+        let state = Arc::new(watch::Sender::new(state));
         let drift = Arc::new(watch::Sender::new(drift));
-        Self { setting, drift, idle_second: Arc::default() }
+        Self { state, drift, idle_second: Arc::default() }
     }
 
     /// Returns a clock for one node. The new clock follows this clock's speed changes and stops,
@@ -163,7 +162,7 @@ impl ClusterClock {
     #[must_use]
     pub fn for_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
-        Self { setting: Arc::clone(&self.setting), drift, idle_second: Arc::default() }
+        Self { state: Arc::clone(&self.state), drift, idle_second: Arc::default() }
     }
 
     /// Returns this clock's speed relative to cluster time.
@@ -182,7 +181,7 @@ impl ClusterClock {
             if drift.rate == rate {
                 return false;
             }
-            let since_us = self.setting.borrow().now_us();
+            let since_us = self.state.borrow().now_us();
             *drift = Drift { at_us: drift.local_us(since_us), since_us, rate };
             true
         });
@@ -203,48 +202,48 @@ impl ClusterClock {
     /// Returns the current time and whether the clock is stopped, both read atomically.
     #[must_use]
     pub fn read(&self) -> (u64, bool) {
-        let setting = *self.setting.borrow();
-        // Read the drift after the cluster time. This keeps a concurrent rate change from making
-        // time go backwards.
-        (self.at(setting.now_us()), setting.stopped)
+        let state = *self.state.borrow();
+        // Read the cluster time before this node's clock rate. In the opposite order, a concurrent
+        // rate change could make time go backwards.
+        (self.at(state.now_us()), state.is_stopped)
     }
 
     #[must_use]
     pub fn is_stopped(&self) -> bool {
-        self.setting.borrow().stopped
+        self.state.borrow().is_stopped
     }
 
     /// Stops the clock, if it is running.
     pub fn stop(&self) {
-        self.change(|setting| setting.stopped = true);
+        self.update(|state| state.is_stopped = true);
     }
 
     /// Restarts the clock from the time at which it stopped.
     pub fn resume(&self) {
-        self.change(|setting| setting.stopped = false);
+        self.update(|state| state.is_stopped = false);
     }
 
-    /// Sets the pace, so that `cluster` units of cluster time pass in `real` units of real time.
+    /// Sets the clock's speed to `cluster / real` times real speed.
     ///
     /// # Panics
     /// If either argument is zero.
     pub fn set_pace(&self, cluster: u32, real: u32) {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
-        self.change(|setting| (setting.cluster, setting.real) = (cluster, real));
+        self.update(|state| (state.cluster, state.real) = (cluster, real));
     }
 
     /// Returns the pace as a ratio of cluster time to real time.
     #[must_use]
     pub fn pace(&self) -> (u32, u32) {
-        let setting = self.setting.borrow();
-        (setting.cluster, setting.real)
+        let state = self.state.borrow();
+        (state.cluster, state.real)
     }
 
     /// Converts a duration from cluster time to real time at the current pace, as if the clock were
     /// running.
     #[must_use]
     pub fn real_us(&self, cluster_us: u64) -> u64 {
-        self.setting.borrow().real_us(cluster_us)
+        self.state.borrow().real_us(cluster_us)
     }
 
     /// Waits until the clock is running and has reached `at_us`, even if its pace changes
@@ -255,23 +254,23 @@ impl ClusterClock {
 
     /// Like [`Self::sleep_until`], but sleeps on the given timer.
     pub async fn sleep_on(&self, timer: &Timer, at_us: u64) {
-        let mut changes = self.setting.subscribe();
+        let mut changes = self.state.subscribe();
         let mut drifts = self.drift.subscribe();
         loop {
-            let setting = *changes.borrow_and_update();
-            if setting.stopped {
+            let state = *changes.borrow_and_update();
+            if state.is_stopped {
                 // The sender lives as long as `self`, so the channel is never closed.
                 let _ = changes.changed().await;
                 continue;
             }
             let drift = *drifts.borrow_and_update();
-            let now_us = drift.local_us(setting.now_us());
+            let now_us = drift.local_us(state.now_us());
             if now_us >= at_us {
                 return;
             }
             let left = u128::from(at_us - now_us) * u128::from(drift.rate.cluster);
             let left_us = u64::try_from(left.div_ceil(u128::from(drift.rate.own))).unwrap_or(u64::MAX);
-            let left = Duration::from_micros(setting.real_us(left_us));
+            let left = Duration::from_micros(state.real_us(left_us));
             tokio::select! {
                 biased;
                 () = timer.sleep(left) => {}
@@ -281,8 +280,8 @@ impl ClusterClock {
         }
     }
 
-    /// Waits for an idle node's first wake-up in the next second. Tasks that run once a second use
-    /// this to share the node's wake-up instead of setting their own timer.
+    /// Waits for the signal that a node sends once per second while it is idle. Periodic tasks wait
+    /// for this signal instead of their own timers, so that the process wakes up less often.
     pub async fn idle_second(&self) {
         self.idle_second.notified().await;
     }
@@ -295,14 +294,14 @@ impl ClusterClock {
     /// Waits until the clock is running.
     pub async fn running(&self) {
         // The sender lives as long as `self`, so the channel is never closed.
-        let _ = self.setting.subscribe().wait_for(|setting| !setting.stopped).await;
+        let _ = self.state.subscribe().wait_for(|state| !state.is_stopped).await;
     }
 
-    fn change(&self, change: impl FnOnce(&mut Setting)) {
-        self.setting.send_modify(|setting| {
-            setting.at_us = setting.now_us();
-            setting.since = setting.since.now();
-            change(setting);
+    fn update(&self, change: impl FnOnce(&mut ClockState)) {
+        self.state.send_modify(|state| {
+            state.at_us = state.now_us();
+            state.since = state.since.now();
+            change(state);
         });
     }
 }

@@ -18,9 +18,9 @@ pub fn of(name: &str, members: &Configuration, chaos: bool) -> u128 {
     u128::from(xxh3_64(name.as_bytes())) << 64 | u128::from(members)
 }
 
-/// Derives the id of a new cluster that starts from the state of cluster `id`. The new id differs
-/// from `id`, so nodes of the two clusters refuse each other, but it keeps the name hash and the
-/// fault injection bit. All nodes that pass the same `origin` get the same id.
+/// Derives the id of a cluster that is restored or recovered from cluster `id`. The new id is
+/// different, so nodes of the two clusters refuse each other. The bits that encode the cluster name
+/// and `--chaos` are kept. All nodes that pass the same `origin` get the same id.
 #[must_use]
 pub fn successor(id: u128, origin: u128) -> u128 {
     let rest = xxh3_64(&[id.to_le_bytes(), origin.to_le_bytes()].concat());
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn successor_cluster_id_keeps_name_hash_and_chaos_bit() {
+    fn restored_cluster_gets_new_id_but_keeps_name_and_chaos_flag() {
         for chaos in [false, true] {
             let id = of("demo", &Configuration::first(3), chaos);
             let next = successor(id, 7);

@@ -9,12 +9,12 @@
 //! queue, and are not counted as messages.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::OccupiedEntry;
 use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
 use super::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
-use super::delay_queue::DelayQueue;
 use super::faults::{Fate, Faults, Rules};
 use super::probes::{ClockReading, FAULTY_PROBE_INTERVAL_US, PROBE_INTERVAL_US, Probe};
 use super::sent::SentMessage;
@@ -27,15 +27,15 @@ pub(super) trait Receivers {
     fn deliver(&mut self, envelope: Envelope) -> Result<(), Undelivered>;
 
     /// Delivers a message that was corrupted in transit. The receiver discards and counts it.
-    fn deliver_damaged(&mut self, envelope: Envelope);
+    fn deliver_corrupted(&mut self, envelope: Envelope);
 
     /// Returns the wall-clock time in microseconds since 1970, or `None` if all nodes share a
     /// clock.
     fn clock_us(&self) -> Option<u64>;
 
-    /// Returns the link probes to send now. If `all` is false, only links with injected faults are
-    /// probed.
-    fn probes(&mut self, now: ClockReading, rules: &Rules, all: bool) -> Vec<ProbeOnLink>;
+    /// Returns the link probes to send now. Links without injected faults are included only if
+    /// `probe_all_links` is set.
+    fn probes(&mut self, now: ClockReading, rules: &Rules, probe_all_links: bool) -> Vec<ProbeOnLink>;
 
     /// Delivers a probe to its receiver.
     fn deliver_probe(&mut self, probe: ProbeOnLink, now: ClockReading);
@@ -56,8 +56,8 @@ pub(super) enum Undelivered {
     NoReceiver,
 }
 
-/// Message counters for one message kind on one directed link. A message that is counted only as
-/// `sent` is still in flight. A duplicated message counts as delivered twice.
+/// Counters for one message kind on one directed link. A message in flight is counted as sent, but
+/// not yet as delivered or dropped. A duplicated message counts as delivered twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Messages accepted from the sender.
@@ -68,13 +68,13 @@ pub struct Counts {
     pub dropped_by_rule: u64,
     /// Messages dropped because the receiver's queue or the link was full.
     pub dropped_by_queue: u64,
-    /// Messages dropped because the receiver was detached, before or during their transit.
+    /// Messages dropped because the receiving node was not attached to the network.
     pub dropped_by_death: u64,
 }
 
 /// Statistics of one directed link. The arrays are indexed like [`MessageKind::ALL`].
 #[derive(Clone, Copy, Debug, Default)]
-struct Link {
+struct LinkStats {
     counts: [Counts; MessageKind::ALL.len()],
     /// Messages dropped by a fault rule since the last call to [`Traffic::take_drops`].
     new_drops: [u64; MessageKind::ALL.len()],
@@ -89,11 +89,11 @@ pub(super) struct Traffic<R> {
     faults: Faults,
     in_flight: DelayQueue<Envelope>,
     probes: DelayQueue<ProbeOnLink>,
-    links: BTreeMap<(NodeId, NodeId), Link>,
+    links: BTreeMap<(NodeId, NodeId), LinkStats>,
 }
 
 impl<R: Receivers> Traffic<R> {
-    fn link(&mut self, envelope: &Envelope) -> &mut Link {
+    fn link(&mut self, envelope: &Envelope) -> &mut LinkStats {
         self.links.entry((envelope.from, envelope.to)).or_default()
     }
 
@@ -101,12 +101,12 @@ impl<R: Receivers> Traffic<R> {
         &mut self.link(envelope).counts[envelope.message.kind() as usize]
     }
 
-    fn send(&mut self, envelope: Envelope, now_us: u64, stopped: bool, link_capacity: usize) {
+    fn send(&mut self, envelope: Envelope, now_us: u64, is_stopped: bool, link_capacity: usize) {
         self.counts(&envelope).sent += 1;
-        if self.faults.damages(envelope.from, envelope.to) {
+        if self.faults.decide_corruption(envelope.from, envelope.to) {
             self.record_sent(&envelope, now_us, None);
             self.count_drop(&envelope);
-            return self.receivers.deliver_damaged(envelope);
+            return self.receivers.deliver_corrupted(envelope);
         }
         let from = envelope.from;
         let to = envelope.to;
@@ -118,9 +118,9 @@ impl<R: Receivers> Traffic<R> {
             }
             Fate::Deliver { due_us, again_us } => {
                 self.record_sent(&envelope, now_us, Some(due_us));
-                let again = again_us.map(|due_us| (due_us, envelope.clone()));
-                for (due_us, envelope) in [(due_us, envelope)].into_iter().chain(again) {
-                    if due_us <= now_us && !stopped {
+                let duplicate = again_us.map(|due_us| (due_us, envelope.clone()));
+                for (due_us, envelope) in [(due_us, envelope)].into_iter().chain(duplicate) {
+                    if due_us <= now_us && !is_stopped {
                         self.deliver(envelope);
                     } else {
                         self.delay(due_us, envelope, link_capacity);
@@ -173,9 +173,9 @@ impl<R: Receivers> Traffic<R> {
         }
     }
 
-    fn send_probes(&mut self, now_us: u64, all: bool) {
+    fn send_probes(&mut self, now_us: u64, probe_all_links: bool) {
         let now = ClockReading { now_us, clock_us: self.receivers.clock_us() };
-        for probe in self.receivers.probes(now, self.faults.rules(), all) {
+        for probe in self.receivers.probes(now, self.faults.rules(), probe_all_links) {
             if let Fate::Deliver { due_us, again_us } = self.faults.decide_probe(probe.from, probe.to, now_us) {
                 self.probes.push(due_us, probe);
                 if let Some(due_us) = again_us {
@@ -221,13 +221,13 @@ impl<R: Receivers> Traffic<R> {
     }
 
     /// Returns the counters for messages of `kind` on the link from `from` to `to`.
-    pub(super) fn counts_of(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
+    pub(super) fn link_counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
         self.links.get(&(from, to)).map(|link| link.counts[kind as usize]).unwrap_or_default()
     }
 
     /// Returns the sender, receiver and total counters of each link that has carried a message.
     pub(super) fn totals(&self) -> impl Iterator<Item = (NodeId, NodeId, Counts)> + '_ {
-        let total = |link: &Link| {
+        let total = |link: &LinkStats| {
             link.counts.iter().fold(Counts::default(), |sum, kind| Counts {
                 sent: sum.sent + kind.sent,
                 delivered: sum.delivered + kind.delivered,
@@ -288,13 +288,14 @@ impl<R: Receivers> DelayLine<R> {
     /// Sends a message, on the sender's thread.
     pub(super) fn send(&self, envelope: Envelope) {
         let mut traffic = self.lock();
-        let (now_us, stopped) = self.clock.read();
+        let (now_us, is_stopped) = self.clock.read();
         let due_before = traffic.next_due_us();
-        if !stopped && due_before.is_some() {
-            // Deliver overdue messages first, or the link would reorder them when `run` is late.
+        if !is_stopped && due_before.is_some() {
+            // Deliver overdue messages first. Otherwise the new message could overtake them when
+            // the delivery task is running late.
             traffic.deliver_due(now_us);
         }
-        traffic.send(envelope, now_us, stopped, self.link_capacity);
+        traffic.send(envelope, now_us, is_stopped, self.link_capacity);
         let due = traffic.next_due_us();
         if due.is_some() && due != due_before {
             self.reschedule.notify_one();
@@ -303,30 +304,30 @@ impl<R: Receivers> DelayLine<R> {
 
     /// Sends probes and delivers due messages. Never returns.
     pub(super) async fn run(&self) {
-        tokio::join!(self.deliver_due(), self.probe());
+        tokio::join!(self.delivery_loop(), self.probe_loop());
     }
 
-    async fn probe(&self) {
+    async fn probe_loop(&self) {
         let mut next_us = self.clock.now_us();
         let mut all_at_us = next_us;
         loop {
-            // Sending probes together with a heartbeat or a heartbeat reply saves a write and a
-            // wake-up.
+            // On an idle node, send the probes when the node wakes up for a heartbeat. This saves a
+            // separate wake-up and socket write.
             let is_idle = tokio::select! {
                 biased;
                 () = self.clock.idle_second() => true,
                 () = self.clock.sleep_until(next_us) => false,
             };
-            let (now_us, stopped) = self.clock.read();
-            if stopped {
+            let (now_us, is_stopped) = self.clock.read();
+            if is_stopped {
                 continue;
             }
-            let all = is_idle || now_us >= all_at_us;
-            if all {
+            let probe_all_links = is_idle || now_us >= all_at_us;
+            if probe_all_links {
                 all_at_us = now_us + if is_idle { IDLE_SECOND_TIMEOUT_US } else { PROBE_INTERVAL_US };
             }
             let mut traffic = self.lock();
-            traffic.send_probes(now_us, all);
+            traffic.send_probes(now_us, probe_all_links);
             if is_idle {
                 traffic.deliver_due(now_us);
             }
@@ -337,7 +338,7 @@ impl<R: Receivers> DelayLine<R> {
         }
     }
 
-    async fn deliver_due(&self) {
+    async fn delivery_loop(&self) {
         loop {
             let due_us = self.lock().next_due_us();
             let Some(due_us) = due_us else {
@@ -346,13 +347,53 @@ impl<R: Receivers> DelayLine<R> {
             };
             tokio::select! {
                 () = self.clock.sleep_until(due_us) => {
-                    let (now_us, stopped) = self.clock.read();
-                    if !stopped {
+                    let (now_us, is_stopped) = self.clock.read();
+                    if !is_stopped {
                         self.lock().deliver_due(now_us);
                     }
                 }
                 () = self.reschedule.notified() => {}
             }
         }
+    }
+}
+
+/// A queue ordered by due time. Items with equal due times leave in insertion order.
+#[derive(Debug)]
+struct DelayQueue<T> {
+    /// The queued items, keyed by due time in microseconds and then by insertion order.
+    items: BTreeMap<(u64, u64), T>,
+    pushed: u64,
+}
+
+impl<T> Default for DelayQueue<T> {
+    fn default() -> Self {
+        Self { items: BTreeMap::new(), pushed: 0 }
+    }
+}
+
+impl<T> DelayQueue<T> {
+    fn push(&mut self, due_us: u64, item: T) {
+        self.pushed += 1;
+        self.items.insert((due_us, self.pushed), item);
+    }
+
+    /// Removes and returns the next item, if it is due by `now_us`.
+    fn pop_due(&mut self, now_us: u64) -> Option<T> {
+        self.items.first_entry().filter(|first| first.key().0 <= now_us).map(OccupiedEntry::remove)
+    }
+
+    /// Returns the due time of the next item, in microseconds of cluster time.
+    fn next_due_us(&self) -> Option<u64> {
+        self.items.first_key_value().map(|((due_us, _), _)| *due_us)
+    }
+
+    /// Removes and returns all items that match the predicate.
+    fn extract(&mut self, predicate: impl Fn(&T) -> bool) -> Vec<T> {
+        self.items.extract_if(.., |_, item| predicate(item)).map(|(_, item)| item).collect()
+    }
+
+    fn len(&self) -> usize {
+        self.items.len()
     }
 }

@@ -126,11 +126,11 @@ pub enum LinkRule {
 }
 
 /// A probability of 100%, in parts per million.
-const ALL_LOST: u32 = 1_000_000;
+const ALWAYS: u32 = 1_000_000;
 
 impl LinkRule {
-    /// Whether the rule has no effect. Setting such a rule removes an earlier rule of the same
-    /// type.
+    /// Whether the rule has no effect, such as a delay of zero. Setting such a rule removes an
+    /// earlier rule of the same type.
     #[must_use]
     pub const fn is_noop(self) -> bool {
         match self {
@@ -149,16 +149,14 @@ impl LinkRule {
     pub const fn stops_all(self) -> bool {
         matches!(
             self,
-            Self::Cut { kind: None }
-                | Self::Loss { per_million: ALL_LOST.. }
-                | Self::Corrupt { per_million: ALL_LOST.. }
+            Self::Cut { kind: None } | Self::Loss { per_million: ALWAYS.. } | Self::Corrupt { per_million: ALWAYS.. }
         )
     }
 }
 
 /// The combined faults on one directed link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Link {
+struct LinkFaults {
     cut: bool,
     cut_kinds: BTreeSet<MessageKind>,
     delay_us: u64,
@@ -171,7 +169,7 @@ struct Link {
     bytes_per_second: u64,
 }
 
-impl Link {
+impl LinkFaults {
     fn set(&mut self, rule: LinkRule) {
         match rule {
             LinkRule::Cut { kind: None } => self.cut = true,
@@ -220,7 +218,7 @@ impl Link {
 pub struct Rules {
     base_delay_us: u64,
     members: BTreeSet<NodeId>,
-    links: BTreeMap<(NodeId, NodeId), Link>,
+    links: BTreeMap<(NodeId, NodeId), LinkFaults>,
 }
 
 impl Rules {
@@ -245,10 +243,10 @@ impl Rules {
     /// Sets a rule on the given links, replacing any earlier rule of the same type. Cuts of
     /// different message kinds accumulate. A probability or delay of zero removes the rule.
     pub fn set(&mut self, links: Links, rule: LinkRule) {
-        for pair in self.covered(links) {
+        for pair in self.matching_pairs(links) {
             let link = self.links.entry(pair).or_default();
             link.set(rule);
-            if *link == Link::default() {
+            if *link == LinkFaults::default() {
                 self.links.remove(&pair);
             }
         }
@@ -258,7 +256,7 @@ impl Rules {
     /// group. Earlier cuts remain.
     pub fn partition(&mut self, groups: &[Vec<NodeId>]) {
         let group_of = |node: NodeId| groups.iter().position(|group| group.contains(&node));
-        for (from, to) in self.covered(Links::All) {
+        for (from, to) in self.matching_pairs(Links::All) {
             if group_of(from).is_none() || group_of(from) != group_of(to) {
                 self.set(Links::One { from, to }, LinkRule::Cut { kind: None });
             }
@@ -279,14 +277,14 @@ impl Rules {
     /// Whether the link from `from` to `to` drops every message.
     #[must_use]
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.links.get(&(from, to)).is_some_and(|link| link.cut || link.loss.max(link.corrupt) >= ALL_LOST)
+        self.links.get(&(from, to)).is_some_and(|link| link.cut || link.loss.max(link.corrupt) >= ALWAYS)
     }
 
-    /// Whether the link from `from` to `to` is degraded but not cut, that is, has a delay,
-    /// bandwidth, loss, duplication or reordering rule.
+    /// Whether the link from `from` to `to` has a delay, bandwidth, loss, duplication or reordering
+    /// rule. Returns false if the link drops every message.
     #[must_use]
     pub fn disturbs(&self, from: NodeId, to: NodeId) -> bool {
-        let is_faulty = |link: &Link| {
+        let is_faulty = |link: &LinkFaults| {
             link.delay_us.max(link.jitter_us).max(link.bytes_per_second) > 0
                 || link.loss.max(link.duplicate).max(link.reorder) > 0
         };
@@ -307,7 +305,7 @@ impl Rules {
         })
     }
 
-    fn covered(&self, links: Links) -> Vec<(NodeId, NodeId)> {
+    fn matching_pairs(&self, links: Links) -> Vec<(NodeId, NodeId)> {
         let pairs = self.members.iter().flat_map(|from| self.members.iter().map(move |to| (*from, *to)));
         pairs.filter(|(from, to)| from != to && links.covers(*from, *to)).collect()
     }
@@ -355,17 +353,19 @@ impl Fate {
 
 /// A reordered message is held back for up to this multiple of the link's usual delay.
 const REORDER_DELAY_FACTOR: u64 = 4;
-/// The minimum link delay assumed when holding a message back, in microseconds of cluster time.
+/// A reordered message is held back in proportion to the link's delay. On faster links, this value
+/// is used as the delay, so that reordering still occurs.
 const REORDER_BASE_MIN_US: u64 = 5_000;
 
 #[derive(Clone, Debug)]
-struct Stream {
+struct LinkStream {
     rng: Rng,
-    /// The due time of the last in-order message. Later messages are never due before it.
+    /// The delivery time of the last message that was not reordered. To preserve order, later
+    /// messages are never delivered before this time.
     last_due_us: u64,
 }
 
-impl Stream {
+impl LinkStream {
     const fn new(rng: Rng) -> Self {
         Self { rng, last_due_us: 0 }
     }
@@ -376,10 +376,10 @@ impl Stream {
 pub struct Faults {
     rng: Rng,
     rules: Rules,
-    streams: BTreeMap<(NodeId, NodeId), Stream>,
+    streams: BTreeMap<(NodeId, NodeId), LinkStream>,
     /// Separate random streams for probes, so that sending probes does not change which messages
     /// are lost or delayed.
-    probe_streams: BTreeMap<(NodeId, NodeId), Stream>,
+    probe_streams: BTreeMap<(NodeId, NodeId), LinkStream>,
     /// The random generators for corruption. Only links with a corruption rule draw from them.
     corruption_rngs: BTreeMap<(NodeId, NodeId), Rng>,
     /// The time at which each bandwidth-limited link finishes sending its queued messages.
@@ -405,8 +405,9 @@ impl Faults {
         &self.rules
     }
 
-    /// Replaces the rules. On a changed link, new messages do not queue behind those in flight. A
-    /// healed link is therefore fast immediately, while delayed messages keep their due times.
+    /// Replaces the rules. Messages in flight keep their delivery times. On a link whose rules
+    /// changed, new messages may overtake older ones, so that removing a delay takes effect
+    /// immediately.
     pub fn set_rules(&mut self, rules: Rules) {
         for (pair, stream) in self.streams.iter_mut().chain(&mut self.probe_streams) {
             if self.rules.base_delay_us != rules.base_delay_us || self.rules.links.get(pair) != rules.links.get(pair) {
@@ -426,10 +427,10 @@ impl Faults {
         fate.not_before(*busy_until_us)
     }
 
-    /// Decides the fate of a message sent at cluster time `now_us`. A corrupted message counts as
-    /// dropped.
+    /// Decides whether and when a message sent at `now_us` is delivered. A corrupted message counts
+    /// as dropped.
     pub fn decide(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
-        if self.damages(from, to) {
+        if self.decide_corruption(from, to) {
             Fate::Drop { reason: DropReason::Damage }
         } else {
             self.decide_intact(from, to, kind, now_us)
@@ -437,7 +438,7 @@ impl Faults {
     }
 
     /// Decides whether the next message on a link is corrupted.
-    pub(super) fn damages(&mut self, from: NodeId, to: NodeId) -> bool {
+    pub(super) fn decide_corruption(&mut self, from: NodeId, to: NodeId) -> bool {
         let corrupt = self.rules.links.get(&(from, to)).map_or(0, |link| link.corrupt);
         let root = &self.rng;
         let label = from.0.rotate_left(16) ^ to.0.rotate_left(48);
@@ -449,23 +450,24 @@ impl Faults {
     pub(super) fn decide_intact(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = from.0.rotate_left(32) ^ to.0;
-        let stream = self.streams.entry((from, to)).or_insert_with(|| Stream::new(root.fork(label)));
+        let stream = self.streams.entry((from, to)).or_insert_with(|| LinkStream::new(root.fork(label)));
         self.rules.decide((from, to), Some(kind), stream, now_us)
     }
 
-    /// Decides the fate of a probe. Rules for a single message kind do not apply to probes.
+    /// Decides whether and when a link probe is delivered. Rules for a single message kind do not
+    /// apply to probes.
     pub fn decide_probe(&mut self, from: NodeId, to: NodeId, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = !(from.0.rotate_left(32) ^ to.0);
-        let stream = self.probe_streams.entry((from, to)).or_insert_with(|| Stream::new(root.fork(label)));
+        let stream = self.probe_streams.entry((from, to)).or_insert_with(|| LinkStream::new(root.fork(label)));
         let fate = self.rules.decide((from, to), None, stream, now_us);
         fate.not_before(self.busy_until_us.get(&(from, to)).copied().unwrap_or(0))
     }
 }
 
 impl Rules {
-    fn decide(&self, pair: (NodeId, NodeId), kind: Option<MessageKind>, stream: &mut Stream, now_us: u64) -> Fate {
-        let clean = Link::default();
+    fn decide(&self, pair: (NodeId, NodeId), kind: Option<MessageKind>, stream: &mut LinkStream, now_us: u64) -> Fate {
+        let clean = LinkFaults::default();
         let link = self.links.get(&pair).unwrap_or(&clean);
 
         // Draw every random value even if it is unused, so that the sequence does not depend on
@@ -474,7 +476,7 @@ impl Rules {
         let jitter_us = stream.rng.below(link.jitter_us.saturating_add(1));
         let is_duplicated = stream.rng.chance_per_million(link.duplicate);
         let again_jitter_us = stream.rng.below(link.jitter_us.saturating_add(1));
-        let is_overtaken = stream.rng.chance_per_million(link.reorder);
+        let is_reordered = stream.rng.chance_per_million(link.reorder);
         let usual_us = self.base_delay_us.saturating_add(link.delay_us).saturating_add(link.jitter_us);
         let held_us =
             stream.rng.below(usual_us.max(REORDER_BASE_MIN_US).saturating_mul(REORDER_DELAY_FACTOR)).saturating_add(1);
@@ -490,13 +492,13 @@ impl Rules {
         }
         let earliest_us = now_us.saturating_add(self.base_delay_us).saturating_add(link.delay_us);
         let in_order_us = earliest_us.saturating_add(jitter_us).max(stream.last_due_us);
-        let due_us = if is_overtaken {
+        let due_us = if is_reordered {
             in_order_us.saturating_add(held_us)
         } else {
             stream.last_due_us = in_order_us;
             in_order_us
         };
-        // The duplicate ignores link order, because it models a retransmission.
+        // The duplicate may arrive after later messages, as a real retransmission would.
         let again_us = is_duplicated.then(|| earliest_us.saturating_add(again_jitter_us).max(due_us));
         Fate::Deliver { due_us, again_us }
     }

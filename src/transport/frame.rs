@@ -31,8 +31,8 @@ const CHECKSUM_BYTES: usize = 8;
 /// The buffer size in bytes at which buffered frames are written without an explicit flush.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
-/// The size of the read buffer after the frame limit is raised. It lets a batch of entries arrive
-/// in few reads.
+/// The size of the read buffer after the handshake. It is large so that a batch of entries needs
+/// few reads.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// A failure to read or write a frame. The connection cannot be used afterwards.
@@ -71,8 +71,8 @@ impl From<io::Error> for FrameError {
     }
 }
 
-/// Whether the bytes start a TLS record. No frame starts this way, because its length would exceed
-/// 300 MB.
+/// Whether the bytes are the start of a TLS record. A valid frame never matches, because these
+/// bytes would encode a frame length above 300 MB.
 const fn is_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [0x14..=0x17, 0x03, 0x00..=0x04, ..])
 }
@@ -119,11 +119,11 @@ fn length_codec(max_bytes: usize) -> LengthDelimitedCodec {
 #[must_use]
 pub fn frames(wire: Wire, max_bytes: usize) -> (FrameReader, FrameWriter) {
     let (read, write) = tokio::io::split(wire);
-    let mut written = FramedWrite::new(write, length_codec(max_bytes));
-    written.set_backpressure_boundary(WRITE_BUFFER_BYTES);
+    let mut sink = FramedWrite::new(write, length_codec(max_bytes));
+    sink.set_backpressure_boundary(WRITE_BUFFER_BYTES);
     (
         FrameReader { frames: FramedRead::new(read, length_codec(max_bytes)), seed: 0, bytes: 0 },
-        FrameWriter { frames: written, max_bytes, seed: 0, bytes: 0 },
+        FrameWriter { frames: sink, max_bytes, seed: 0, bytes: 0 },
     )
 }
 
@@ -185,7 +185,7 @@ impl FrameWriter {
     }
 
     /// Like [`feed`](Self::feed), but flips one bit of the value to simulate network corruption.
-    pub(super) async fn feed_damaged<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
+    pub(super) async fn feed_corrupted<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
         let frame = Pin::new(&mut ChecksumCodec { seed: self.seed }).serialize(value)?;
         let mut frame = BytesMut::from(frame);
         if let Some(last) = frame.last_mut() {

@@ -1,4 +1,5 @@
-//! TCP with a shortcut: a connection to one of this network's own listeners stays in memory.
+//! A TCP network that bypasses the operating system for local connections. If a listener was opened
+//! through the same `ShortcutNet`, connections to it use an in-memory pipe.
 //!
 //! The bytes are the same as over TCP, so the same access rules apply.
 

@@ -14,7 +14,7 @@ use super::clock::ClusterClock;
 pub use super::delay_line::Counts;
 use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
-use super::probes::{ClockReading, LinkMeasurements, Prober, due};
+use super::probes::{ClockReading, LinkMeasurements, Prober, probes_due};
 use super::sent::{SENT_RETENTION_US, SentMessage};
 use crate::raft::{Envelope, Epoch, MessageKind, NodeId};
 
@@ -46,7 +46,7 @@ impl Receivers for Ports {
     }
 
     /// Messages are not serialized in memory, so corruption is only counted.
-    fn deliver_damaged(&mut self, envelope: Envelope) {
+    fn deliver_corrupted(&mut self, envelope: Envelope) {
         if let Some(port) = self.get_mut(&envelope.to) {
             port.damaged += 1;
         }
@@ -56,13 +56,13 @@ impl Receivers for Ports {
         None
     }
 
-    fn probes(&mut self, now: ClockReading, rules: &Rules, everywhere: bool) -> Vec<ProbeOnLink> {
-        let all: BTreeSet<_> = rules.members().chain(self.keys().copied()).collect();
+    fn probes(&mut self, now: ClockReading, rules: &Rules, probe_all_links: bool) -> Vec<ProbeOnLink> {
+        let nodes: BTreeSet<_> = rules.members().chain(self.keys().copied()).collect();
         let mut probes = Vec::new();
         for (from, port) in self {
-            for to in all.iter().copied().filter(|to| to != from) {
-                for _ in 0..due(rules, *from, to, everywhere) {
-                    let probe = port.probers.entry(to).or_default().next(now, rules.is_cut(to, *from));
+            for to in nodes.iter().copied().filter(|to| to != from) {
+                for _ in 0..probes_due(rules, *from, to, probe_all_links) {
+                    let probe = port.probers.entry(to).or_default().next_probe(now, rules.is_cut(to, *from));
                     probes.push(ProbeOnLink { from: *from, to, probe });
                 }
             }
@@ -80,7 +80,7 @@ impl Receivers for Ports {
 /// Ends the mesh's task when the last handle is dropped.
 #[derive(Debug)]
 struct Shared {
-    line: Arc<DelayLine<Ports>>,
+    delay_line: Arc<DelayLine<Ports>>,
     clock: ClusterClock,
     capacity: usize,
     delivery_task: AbortHandle,
@@ -105,24 +105,25 @@ impl Mesh {
     /// runtime.
     #[must_use]
     pub fn new(clock: ClusterClock, seed: u64, rules: Rules, capacity: usize) -> Self {
-        let line = Arc::new(DelayLine::new(clock.clone(), capacity, Faults::new(seed, rules), Ports::new()));
+        let delay_line = Arc::new(DelayLine::new(clock.clone(), capacity, Faults::new(seed, rules), Ports::new()));
         let delivery_task = tokio::spawn({
-            let line = Arc::clone(&line);
-            async move { line.run().await }
+            let delay_line = Arc::clone(&delay_line);
+            async move { delay_line.run().await }
         });
-        Self { shared: Arc::new(Shared { line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
+        Self { shared: Arc::new(Shared { delay_line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
     }
 
-    /// Connects `node` to the network in the given `epoch`, replacing any earlier connection.
+    /// Connects `node` to the network, replacing any earlier connection. `epoch` is the number of
+    /// times that the node has started.
     pub fn attach(&self, node: NodeId, epoch: Epoch) -> Link {
         let (inbox, incoming) = mpsc::channel(self.shared.capacity);
         let attached = Arc::new(());
         let mesh = Arc::downgrade(&self.shared);
         let is_attached = Arc::downgrade(&attached);
-        self.replace(node, Some(Port { epoch, inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
+        self.set_port(node, Some(Port { epoch, inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
         let outgoing = Box::new(move |envelope| {
             if let Some(mesh) = mesh.upgrade().filter(|_| is_attached.strong_count() > 0) {
-                mesh.line.send(envelope);
+                mesh.delay_line.send(envelope);
             }
         });
         Link { outgoing, incoming, is_excluded: Arc::default() }
@@ -131,11 +132,11 @@ impl Mesh {
     /// Disconnects `node`. Messages in flight to the node are lost, and so are messages that it
     /// sends afterwards.
     pub fn detach(&self, node: NodeId) {
-        self.replace(node, None);
+        self.set_port(node, None);
     }
 
-    fn replace(&self, node: NodeId, port: Option<Port>) {
-        let mut traffic = self.shared.line.lock();
+    fn set_port(&self, node: NodeId, port: Option<Port>) {
+        let mut traffic = self.shared.delay_line.lock();
         traffic.discard(|envelope| envelope.to == node);
         match port {
             Some(port) => traffic.receivers.insert(node, port),
@@ -143,66 +144,66 @@ impl Mesh {
         };
     }
 
-    /// The attached nodes, each with the epoch in which it runs.
+    /// Returns the id and epoch (start count) of each attached node.
     #[must_use]
     pub fn attached(&self) -> Vec<(NodeId, Epoch)> {
-        self.shared.line.lock().receivers.iter().map(|(node, port)| (*node, port.epoch)).collect()
+        self.shared.delay_line.lock().receivers.iter().map(|(node, port)| (*node, port.epoch)).collect()
     }
 
     /// Returns the current fault rules.
     #[must_use]
     pub fn rules(&self) -> Rules {
-        self.shared.line.lock().rules().clone()
+        self.shared.delay_line.lock().rules().clone()
     }
 
     /// Replaces the rules, for messages sent from now on.
     pub fn set_rules(&self, rules: Rules) {
-        self.shared.line.lock().set_rules(rules);
+        self.shared.delay_line.lock().set_rules(rules);
     }
 
     /// Returns the number of messages in flight.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.shared.line.lock().in_flight()
+        self.shared.delay_line.lock().in_flight()
     }
 
     /// Returns the counters for messages of `kind` on the link from `from` to `to`.
     #[must_use]
     pub fn counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
-        self.shared.line.lock().counts_of(from, to, kind)
+        self.shared.delay_line.lock().link_counts(from, to, kind)
     }
 
     /// Returns the sender, receiver and total counters of each link that has carried a message.
     #[must_use]
     pub fn totals(&self) -> Vec<(NodeId, NodeId, Counts)> {
-        self.shared.line.lock().totals().collect()
+        self.shared.delay_line.lock().totals().collect()
     }
 
     /// Returns the number of corrupted messages that a node has received since it was attached.
     #[must_use]
     pub fn damaged(&self, node: NodeId) -> u64 {
-        self.shared.line.lock().receivers.get(&node).map_or(0, |port| port.damaged)
+        self.shared.delay_line.lock().receivers.get(&node).map_or(0, |port| port.damaged)
     }
 
     /// Returns a node's link measurements for each peer. The list is empty if the node is detached.
     #[must_use]
     pub fn probed(&self, node: NodeId) -> Vec<LinkMeasurements> {
         let now_us = self.shared.clock.now_us();
-        let traffic = self.shared.line.lock();
+        let traffic = self.shared.delay_line.lock();
         let probers = traffic.receivers.get(&node).map(|port| &port.probers);
-        probers.into_iter().flatten().filter_map(|(peer, prober)| prober.view(*peer, now_us)).collect()
+        probers.into_iter().flatten().filter_map(|(peer, prober)| prober.measurements(*peer, now_us)).collect()
     }
 
     /// Returns the newest message of each kind that a node has recently sent on each link.
     #[must_use]
     pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
         let since_us = self.shared.clock.now_us().saturating_sub(SENT_RETENTION_US);
-        self.shared.line.lock().sent_by(node, since_us).collect()
+        self.shared.delay_line.lock().sent_by(node, since_us).collect()
     }
 
     /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and
     /// kind.
     pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
-        self.shared.line.lock().take_drops()
+        self.shared.delay_line.lock().take_drops()
     }
 }

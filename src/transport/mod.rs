@@ -12,12 +12,10 @@
 pub mod address;
 pub mod admission;
 pub mod alarm;
-pub(crate) mod certificate;
+pub mod certificate;
 pub mod clock;
 pub mod cluster_id;
 mod delay_line;
-mod delay_queue;
-pub mod expiry;
 pub mod faults;
 pub mod frame;
 pub mod in_process;
@@ -70,7 +68,7 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Messages between a node and one of its peers that did not arrive, by reason.
+/// Counts the dropped messages between a node and one of its peers, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
     /// Messages dropped by a fault rule at either end of the link.

@@ -15,7 +15,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::resolve::resolve;
 
-/// The delay before a connection attempt to a host's next address starts in parallel (RFC 8305).
+/// If a host has several addresses, how long to wait for one before also trying the next (RFC
+/// 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 
 /// A byte stream in both directions.

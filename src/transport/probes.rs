@@ -38,8 +38,8 @@ const LOSS_WINDOW: u64 = 32;
 /// time.
 const CLOCK_ESTIMATE_TTL_US: u64 = 60_000_000;
 
-/// A probe counts as late if it takes this much longer than the fastest recent probe. The value is
-/// below TCP's minimum retransmission timeout of 200 ms.
+/// A probe counts as late if it takes this much longer than the fastest recent probe. TCP waits at
+/// least 200 ms before retransmitting, so every retransmitted probe counts as late.
 const LATE_US: i64 = 150_000;
 
 /// The number of recent probes that are checked for lateness.
@@ -121,8 +121,8 @@ pub struct ProbeCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkMeasurements {
     pub peer: NodeId,
-    /// The time from which the peer's probes should have been arriving. This is when probing began,
-    /// or when this node last resumed from a pause or healed a cut link.
+    /// The time since which this node has expected probes from the peer. It is reset after this
+    /// node was paused, and while a local fault rule cuts the link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
     pub heard_at_us: Option<u64>,
@@ -137,21 +137,22 @@ pub struct LinkMeasurements {
     pub counts: ProbeCounts,
 }
 
-/// Returns the number of probes to send now on a link. If `all` is false, a link without faults
-/// gets none.
-pub(super) fn due(rules: &Rules, from: NodeId, to: NodeId, all: bool) -> usize {
-    let disturbed = rules.disturbs(from, to) || rules.disturbs(to, from);
-    if disturbed && !rules.is_cut(from, to) { BURST_SIZE } else { usize::from(all) }
+/// Returns the number of probes to send now on a link. A link degraded by injected faults gets a
+/// burst. Any other link gets one probe if `probe_all_links` is set.
+pub(super) fn probes_due(rules: &Rules, from: NodeId, to: NodeId, probe_all_links: bool) -> usize {
+    let is_degraded = rules.disturbs(from, to) || rules.disturbs(to, from);
+    if is_degraded && !rules.is_cut(from, to) { BURST_SIZE } else { usize::from(probe_all_links) }
 }
 
-/// Tracks which recent probes have arrived from a peer's current run.
+/// Tracks which recent probes have arrived from a peer since that peer last started.
 #[derive(Clone, Copy, Debug)]
 struct Arrivals {
     start: u64,
     first: u64,
     newest: u64,
     newest_at_us: u64,
-    arrived: u32,
+    /// Bit `n` is set if the probe with sequence number `newest - n` has arrived.
+    arrived_bits: u32,
 }
 
 impl Arrivals {
@@ -159,31 +160,34 @@ impl Arrivals {
         if number > self.newest {
             counts.sent += number - self.newest;
             counts.arrived += 1;
-            let later = u32::try_from(number - self.newest).unwrap_or(u32::MAX);
-            self.arrived = self.arrived.checked_shl(later).unwrap_or(0) | 1;
+            let newer_count = u32::try_from(number - self.newest).unwrap_or(u32::MAX);
+            self.arrived_bits = self.arrived_bits.checked_shl(newer_count).unwrap_or(0) | 1;
             self.newest = number;
             self.newest_at_us = now_us;
             return;
         }
         let slot = u32::try_from(self.newest - number).ok().and_then(|age| 1_u32.checked_shl(age)).unwrap_or(0);
-        if self.arrived & slot != 0 {
+        if self.arrived_bits & slot != 0 {
             counts.twice += 1;
         } else if number > self.first {
             counts.arrived += 1;
             counts.overtaken += 1;
         }
-        self.arrived |= slot;
+        self.arrived_bits |= slot;
     }
 
     /// How many of the last probes are missing at `now_us`.
     fn lost(&self, now_us: u64) -> ProbeLoss {
-        // Count the probes that should have arrived since the newest one, except one that may still
-        // be in flight.
+        // If the peer has gone silent, count each missed probe interval as a lost probe. Allow half
+        // an interval for a probe that is still in flight.
         let silent_us = now_us.saturating_sub(self.newest_at_us);
-        let later = silent_us.saturating_sub(PROBE_INTERVAL_US / 2) / PROBE_INTERVAL_US;
-        let arrived = u32::try_from(later).ok().and_then(|later| self.arrived.checked_shl(later)).unwrap_or(0);
-        let of = (self.newest - self.first + 1).saturating_add(later).min(LOSS_WINDOW);
-        ProbeLoss { lost: (of - u64::from(arrived.count_ones()).min(of)) as u8, of: of as u8 }
+        let newer_count = silent_us.saturating_sub(PROBE_INTERVAL_US / 2) / PROBE_INTERVAL_US;
+        let arrived = u32::try_from(newer_count)
+            .ok()
+            .and_then(|newer_count| self.arrived_bits.checked_shl(newer_count))
+            .unwrap_or(0);
+        let window = (self.newest - self.first + 1).saturating_add(newer_count).min(LOSS_WINDOW);
+        ProbeLoss { lost: (window - u64::from(arrived.count_ones()).min(window)) as u8, of: window as u8 }
     }
 }
 
@@ -191,14 +195,14 @@ impl Arrivals {
 #[derive(Debug)]
 pub(super) struct Prober {
     start: u64,
-    /// Number of the last probe that was sent.
-    number: u64,
+    /// The sequence number of the last probe that was sent.
+    last_sent: u64,
     /// A ring buffer of recent send times, indexed by sequence number.
     sent_us: [u64; SEND_HISTORY as usize],
     due_since_us: u64,
-    from: Option<Arrivals>,
+    arrivals: Option<Arrivals>,
     /// The sequence number of the last outgoing probe for which a round-trip time was measured.
-    matched: u64,
+    last_acked: u64,
     lost_to: ProbeLoss,
     round_trip_us: Option<u64>,
     clock: Option<(ClockOffset, u64)>,
@@ -212,11 +216,11 @@ impl Default for Prober {
     fn default() -> Self {
         Self {
             start: 0,
-            number: 0,
+            last_sent: 0,
             sent_us: [0; SEND_HISTORY as usize],
             due_since_us: 0,
-            from: None,
-            matched: 0,
+            arrivals: None,
+            last_acked: 0,
             lost_to: ProbeLoss::default(),
             round_trip_us: None,
             clock: None,
@@ -229,31 +233,31 @@ impl Default for Prober {
 impl Prober {
     /// Returns the next probe to send. Call this about every [`PROBE_INTERVAL_US`]. `is_cut` means
     /// that a local fault rule drops everything from the peer.
-    pub(super) fn next(&mut self, now: ClockReading, is_cut: bool) -> Probe {
+    pub(super) fn next_probe(&mut self, now: ClockReading, is_cut: bool) -> Probe {
         let slot = |number: u64| (number % SEND_HISTORY) as usize;
-        let last_us = self.sent_us[slot(self.number)];
+        let last_us = self.sent_us[slot(self.last_sent)];
         // If this node was paused, the missing probes are not the peer's fault.
         let was_paused = now.now_us.saturating_sub(last_us) > 3 * PROBE_INTERVAL_US;
-        if self.number == 0 {
+        if self.last_sent == 0 {
             self.start = now.clock_us.unwrap_or(now.now_us);
         }
-        if self.number == 0 || is_cut || was_paused {
+        if self.last_sent == 0 || is_cut || was_paused {
             self.due_since_us = now.now_us;
         }
-        // Frequent probes mean that a fault is being injected, so delays are expected and must not
-        // raise an alarm.
+        // Discard the transit times while a fault is injected, so that the expected delays raise no
+        // alarm. Probes are sent this often only on links with injected faults.
         if is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2 {
             self.transits_us.clear();
         }
-        self.number += 1;
-        self.sent_us[slot(self.number)] = now.now_us;
-        let heard = |from: Arrivals| ReceivedProbes {
-            start: from.start,
-            number: from.newest,
-            ago_us: now.now_us.saturating_sub(from.newest_at_us),
-            lost: from.lost(now.now_us),
+        self.last_sent += 1;
+        self.sent_us[slot(self.last_sent)] = now.now_us;
+        let ack = |arrivals: Arrivals| ReceivedProbes {
+            start: arrivals.start,
+            number: arrivals.newest,
+            ago_us: now.now_us.saturating_sub(arrivals.newest_at_us),
+            lost: arrivals.lost(now.now_us),
         };
-        Probe { start: self.start, number: self.number, clock_us: now.clock_us, received: self.from.map(heard) }
+        Probe { start: self.start, number: self.last_sent, clock_us: now.clock_us, received: self.arrivals.map(ack) }
     }
 
     /// Counts the size of a Raft message received from the peer.
@@ -265,21 +269,22 @@ impl Prober {
     pub(super) fn receive(&mut self, probe: Probe, now: ClockReading) {
         let Probe { start, number, .. } = probe;
         self.record_transit(probe, now);
-        match &mut self.from {
-            Some(from) if from.start == start => from.add(number, now.now_us, &mut self.counts),
-            from => {
+        match &mut self.arrivals {
+            Some(arrivals) if arrivals.start == start => arrivals.add(number, now.now_us, &mut self.counts),
+            arrivals => {
                 let newest_at_us = now.now_us;
                 self.counts.sent += 1;
                 self.counts.arrived += 1;
-                *from = Some(Arrivals { start, first: number, newest: number, newest_at_us, arrived: 1 });
+                *arrivals = Some(Arrivals { start, first: number, newest: number, newest_at_us, arrived_bits: 1 });
             }
         }
-        let heard = probe.received.filter(|heard| heard.start == self.start && heard.number <= self.number);
-        if let Some(heard) = heard {
-            self.record_round_trip(heard, probe.clock_us, now);
+        let ack = probe.received.filter(|ack| ack.start == self.start && ack.number <= self.last_sent);
+        if let Some(ack) = ack {
+            self.record_round_trip(ack, probe.clock_us, now);
         } else {
-            // The peer has received none of our probes. The newest may still be in flight.
-            let sent = self.number.saturating_sub(1).min(LOSS_WINDOW) as u8;
+            // The peer has received none of our probes. Count them all as lost, except the newest,
+            // which may still be in flight.
+            let sent = self.last_sent.saturating_sub(1).min(LOSS_WINDOW) as u8;
             self.lost_to = ProbeLoss { lost: sent, of: sent };
         }
     }
@@ -288,7 +293,10 @@ impl Prober {
         let Some((theirs, ours)) = probe.clock_us.zip(now.clock_us) else { return };
         let transit_us = ours.cast_signed().saturating_sub(theirs.cast_signed());
         // Probes that arrive together were delayed by a single pause, so record only the first.
-        if self.from.is_some_and(|from| now.now_us.saturating_sub(from.newest_at_us) < PROBE_INTERVAL_US / 20) {
+        if self
+            .arrivals
+            .is_some_and(|arrivals| now.now_us.saturating_sub(arrivals.newest_at_us) < PROBE_INTERVAL_US / 20)
+        {
             return;
         }
         if self.transits_us.len() == LATENESS_WINDOW {
@@ -299,25 +307,25 @@ impl Prober {
 
     /// If probes are often late, returns the number of late probes and the sample size. TCP
     /// retransmits lost packets, so late probes are the only sign of packet loss.
-    pub(super) fn often_late(&self) -> Option<(usize, usize)> {
+    pub(super) fn frequent_lateness(&self) -> Option<(usize, usize)> {
         let quickest_us = self.transits_us.iter().min()?;
         let is_late = |us: &i64| us.saturating_sub(*quickest_us) >= LATE_US;
-        // Also require repeated jumps in transit time. A clock adjustment causes only one jump, but
-        // can make many probes look late.
+        // Count the jumps in transit time, to distinguish packet loss from a clock adjustment. Both
+        // make many probes look late, but a clock adjustment causes only one jump.
         let pairs = self.transits_us.iter().zip(self.transits_us.iter().skip(1));
         let jumps = pairs.filter(|(one, next)| one.abs_diff(**next) >= LATE_US.unsigned_abs()).count();
         let late = self.transits_us.iter().filter(|us| is_late(us)).count();
         (late.min(jumps) >= LATE_MIN).then_some((late, self.transits_us.len()))
     }
 
-    fn record_round_trip(&mut self, heard: ReceivedProbes, clock_us: Option<u64>, now: ClockReading) {
-        self.lost_to = heard.lost;
-        if heard.number <= self.matched || self.number - heard.number >= SEND_HISTORY {
+    fn record_round_trip(&mut self, ack: ReceivedProbes, clock_us: Option<u64>, now: ClockReading) {
+        self.lost_to = ack.lost;
+        if ack.number <= self.last_acked || self.last_sent - ack.number >= SEND_HISTORY {
             return;
         }
-        self.matched = heard.number;
-        let sent_us = self.sent_us[(heard.number % SEND_HISTORY) as usize];
-        let round_trip_us = now.now_us.saturating_sub(sent_us).saturating_sub(heard.ago_us);
+        self.last_acked = ack.number;
+        let sent_us = self.sent_us[(ack.number % SEND_HISTORY) as usize];
+        let round_trip_us = now.now_us.saturating_sub(sent_us).saturating_sub(ack.ago_us);
         self.round_trip_us = Some(round_trip_us);
         self.counts.round_trips += 1;
         self.counts.round_trips_us += round_trip_us;
@@ -332,12 +340,12 @@ impl Prober {
     }
 
     /// Returns the measurements at `now_us`, or `None` if no probe has been sent yet.
-    pub(super) fn view(&self, peer: NodeId, now_us: u64) -> Option<LinkMeasurements> {
-        (self.number > 0).then(|| LinkMeasurements {
+    pub(super) fn measurements(&self, peer: NodeId, now_us: u64) -> Option<LinkMeasurements> {
+        (self.last_sent > 0).then(|| LinkMeasurements {
             peer,
             due_since_us: self.due_since_us,
-            heard_at_us: self.from.map(|from| from.newest_at_us),
-            lost_from: self.from.map(|from| from.lost(now_us)).unwrap_or_default(),
+            heard_at_us: self.arrivals.map(|arrivals| arrivals.newest_at_us),
+            lost_from: self.arrivals.map(|arrivals| arrivals.lost(now_us)).unwrap_or_default(),
             lost_to: self.lost_to,
             round_trip_us: self.round_trip_us,
             clock: self.clock.map(|(clock, _)| clock),
@@ -363,32 +371,37 @@ mod tests {
         now_us: u64,
     }
 
-    fn at(now_us: u64, ahead_us: u64) -> ClockReading {
+    fn reading(now_us: u64, ahead_us: u64) -> ClockReading {
         ClockReading { now_us, clock_us: Some(1_000_000 * SECOND + now_us + ahead_us) }
     }
 
     impl Pair {
-        /// Exchanges probes for `seconds` seconds. The predicates `there` and `back` decide which
-        /// probes arrive in each direction.
-        fn run(&mut self, seconds: u64, there: impl Fn(u64) -> bool, back: impl Fn(u64) -> bool) {
+        /// Exchanges probes for `seconds` seconds. The two predicates decide which probes arrive in
+        /// each direction.
+        fn run(
+            &mut self,
+            seconds: u64,
+            delivers_forward: impl Fn(u64) -> bool,
+            delivers_backward: impl Fn(u64) -> bool,
+        ) {
             for second in 0..seconds {
                 self.now_us += SECOND;
                 let now_us = self.now_us;
-                let ours = self.one.next(at(now_us, 0), false);
-                let theirs = self.other.next(at(now_us + 300_000, 5 * SECOND), false);
-                if there(second) {
-                    self.other.receive(ours, at(now_us + DELAYS_US.0, 5 * SECOND));
+                let ours = self.one.next_probe(reading(now_us, 0), false);
+                let theirs = self.other.next_probe(reading(now_us + 300_000, 5 * SECOND), false);
+                if delivers_forward(second) {
+                    self.other.receive(ours, reading(now_us + DELAYS_US.0, 5 * SECOND));
                 }
-                if back(second) {
-                    self.one.receive(theirs, at(now_us + 300_000 + DELAYS_US.1, 0));
+                if delivers_backward(second) {
+                    self.one.receive(theirs, reading(now_us + 300_000 + DELAYS_US.1, 0));
                 }
             }
         }
 
-        fn seen(&self) -> (LinkMeasurements, LinkMeasurements) {
+        fn measure(&self) -> (LinkMeasurements, LinkMeasurements) {
             let now_us = self.now_us + SECOND / 2;
-            let seen = |prober: &Prober| prober.view(PEER, now_us).expect("probing should have begun");
-            (seen(&self.one), seen(&self.other))
+            let measure = |prober: &Prober| prober.measurements(PEER, now_us).expect("probing should have begun");
+            (measure(&self.one), measure(&self.other))
         }
     }
 
@@ -396,14 +409,15 @@ mod tests {
     fn probes_measure_round_trip_time_and_clock_offset() {
         let mut pair = Pair::default();
         pair.run(10, |_| true, |_| true);
-        let (one, other) = pair.seen();
+        let (one, other) = pair.measure();
         assert_eq!(one.round_trip_us, Some(DELAYS_US.0 + DELAYS_US.1));
         assert_eq!(other.round_trip_us, Some(DELAYS_US.0 + DELAYS_US.1));
         let ours = one.clock.unwrap();
         let theirs = other.clock.unwrap();
         assert!((ours.ahead_us - 5_000_000).unsigned_abs() <= ours.error_us, "{ours:?}");
         assert!((theirs.ahead_us + 5_000_000).unsigned_abs() <= theirs.error_us, "{theirs:?}");
-        // The peer's last report was made before our last probe arrived.
+        // The outgoing sample is one probe smaller, because the peer sent its last report before
+        // our last probe arrived.
         assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, of: 10 }, ProbeLoss { lost: 0, of: 9 }));
     }
 
@@ -411,7 +425,7 @@ mod tests {
     fn probe_loss_is_counted_per_direction() {
         let mut pair = Pair::default();
         pair.run(64, |second| second % 4 != 1, |_| true);
-        let (one, other) = pair.seen();
+        let (one, other) = pair.measure();
         assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, of: 32 }, ProbeLoss { lost: 8, of: 32 }));
         assert_eq!((other.lost_from, other.lost_to), (ProbeLoss { lost: 8, of: 32 }, ProbeLoss { lost: 0, of: 32 }));
     }
@@ -419,9 +433,9 @@ mod tests {
     #[test]
     fn counts_lost_duplicated_and_reordered_probes() {
         let mut prober = Prober::default();
-        // The fourth is lost, the sixth is overtaken by the seventh, and the eighth comes twice.
+        // Probe 4 is lost, probe 7 overtakes probe 6, and probe 8 arrives twice.
         for number in [1, 2, 3, 5, 7, 6, 8, 8, 9] {
-            prober.receive(Probe { start: 1, number, clock_us: None, received: None }, at(number, 0));
+            prober.receive(Probe { start: 1, number, clock_us: None, received: None }, reading(number, 0));
         }
         let counts = prober.counts;
         assert_eq!((counts.sent, counts.arrived, counts.twice, counts.overtaken), (9, 8, 1, 1));
@@ -432,10 +446,10 @@ mod tests {
         let late = |delay_us: &dyn Fn(u64) -> u64, ahead_us: &dyn Fn(u64) -> u64| {
             let mut prober = Prober::default();
             for number in 1..=16 {
-                let probe = Probe { start: 1, number, clock_us: at(number * SECOND, 0).clock_us, received: None };
-                prober.receive(probe, at(number * SECOND + delay_us(number), ahead_us(number)));
+                let probe = Probe { start: 1, number, clock_us: reading(number * SECOND, 0).clock_us, received: None };
+                prober.receive(probe, reading(number * SECOND + delay_us(number), ahead_us(number)));
             }
-            prober.often_late()
+            prober.frequent_lateness()
         };
         assert_eq!(late(&|number| if number % 3 == 0 { 210_000 } else { 900 }, &|_| 0), Some((5, 16)));
         assert_eq!(late(&|number| if (4..12).contains(&number) { (12 - number) * SECOND } else { 0 }, &|_| 0), None);
@@ -447,7 +461,7 @@ mod tests {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
         pair.run(40, |_| false, |_| true);
-        let (one, other) = pair.seen();
+        let (one, other) = pair.measure();
         assert!(one.heard_at_us > Some(44 * SECOND), "{one:?}");
         assert_eq!(one.lost_to, ProbeLoss { lost: 32, of: 32 });
         assert_eq!(other.heard_at_us, Some(5 * SECOND + DELAYS_US.0));
@@ -455,7 +469,7 @@ mod tests {
         // A restarted peer that has received no probes reports total loss.
         pair.other = Prober::default();
         pair.run(3, |_| false, |_| true);
-        let (one, other) = pair.seen();
+        let (one, other) = pair.measure();
         assert_eq!((one.lost_to.lost, other.heard_at_us), (32, None));
     }
 
@@ -463,12 +477,12 @@ mod tests {
     fn local_process_pause_is_not_blamed_on_the_peer() {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
-        assert_eq!(pair.seen().0.due_since_us, SECOND);
+        assert_eq!(pair.measure().0.due_since_us, SECOND);
         // The node is paused for a minute.
         pair.now_us += 60 * SECOND;
         pair.run(1, |_| false, |_| false);
-        assert_eq!(pair.seen().0.due_since_us, 66 * SECOND);
-        pair.one.next(at(67 * SECOND, 0), true);
-        assert_eq!(pair.seen().0.due_since_us, 67 * SECOND);
+        assert_eq!(pair.measure().0.due_since_us, 66 * SECOND);
+        pair.one.next_probe(reading(67 * SECOND, 0), true);
+        assert_eq!(pair.measure().0.due_since_us, 67 * SECOND);
     }
 }

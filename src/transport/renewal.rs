@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::alarm::AlarmKind;
-use super::expiry::Expiry;
+use super::certificate::Expiry;
 use super::tls::Tls;
 use crate::raft::NodeId;
 use crate::util::sync::lock;

@@ -1,4 +1,4 @@
-//! Host name lookups that outlive the connection attempt that started them.
+//! Resolves host names in the background, and caches the results.
 //!
 //! The system resolver may take longer than any connection timeout, for example while its first
 //! name server is down. A lookup therefore runs on its own thread, and its answer is kept for later
@@ -15,15 +15,16 @@ use tokio::time::timeout;
 
 use crate::util::sync::lock;
 
-/// How long to wait for a fresh answer before using the previous one.
+/// How long to wait for a new DNS lookup before using the cached addresses.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
-/// How long to wait for the first answer. glibc gives each of up to three name servers 5 s.
+/// How long to wait for a DNS lookup if no address is cached. glibc tries up to three name servers,
+/// for 5 s each.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(16);
 /// The cache is emptied when it holds this many names.
 const NAMES_MAX: usize = 1_024;
 
 #[derive(Default)]
-struct Name {
+struct Lookup {
     /// The last successful answer.
     addresses: Vec<SocketAddr>,
     error: Option<String>,
@@ -31,8 +32,8 @@ struct Name {
 }
 
 /// Starts a lookup unless one is pending.
-fn refresh(address: &str) -> io::Result<watch::Receiver<Name>> {
-    static NAMES: Mutex<BTreeMap<String, watch::Sender<Name>>> = Mutex::new(BTreeMap::new());
+fn refresh(address: &str) -> io::Result<watch::Receiver<Lookup>> {
+    static NAMES: Mutex<BTreeMap<String, watch::Sender<Lookup>>> = Mutex::new(BTreeMap::new());
     let mut names = lock(&NAMES);
     if names.len() >= NAMES_MAX {
         names.clear();

@@ -25,8 +25,7 @@ use rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::certificate;
-use super::expiry::Expiry;
+use super::certificate::{self, Expiry};
 use super::net::Wire;
 use crate::raft::NodeId;
 use crate::util::input;
@@ -55,7 +54,7 @@ pub enum TlsError {
     #[error("{path} has no {wanted} in PEM format: {why}; `raft-tui certs` creates them for development")]
     Pem {
         path: PathBuf,
-        /// "certificate" or "private key".
+        /// What the file should contain: "certificate" or "private key".
         wanted: &'static str,
         why: String,
     },
@@ -150,7 +149,7 @@ impl CertificateRejection {
     #[must_use]
     pub fn of(error: &io::Error) -> Option<Self> {
         match error.get_ref()?.downcast_ref::<rustls::Error>()? {
-            rustls::Error::InvalidCertificate(wrong) => Some(Self::Theirs(match wrong {
+            rustls::Error::InvalidCertificate(reason) => Some(Self::Theirs(match reason {
                 CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there",
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
                     "is not valid yet: check the clocks of both machines"
@@ -184,7 +183,7 @@ impl CertificateRejection {
 /// A TLS configuration: the cluster's CA and, on a node, the node's certificate and key.
 pub struct Tls {
     files: Files,
-    current: Mutex<Arc<Material>>,
+    current: Mutex<Arc<TlsState>>,
 }
 
 enum Files {
@@ -200,7 +199,7 @@ struct NodeFiles {
 }
 
 /// The TLS state built from the files. A renewal replaces all of it atomically.
-struct Material {
+struct TlsState {
     connector: TlsConnector,
     acceptors: Option<Acceptors>,
     identity: Option<NodeIdentity>,
@@ -233,29 +232,29 @@ impl Tls {
     /// Loads a node's trusted CAs, certificate chain and key.
     pub fn load(ca: &Path, cert: &Path, key: &Path) -> Result<Self, TlsError> {
         let files = NodeFiles { ca: ca.to_owned(), cert: cert.to_owned(), key: key.to_owned() };
-        let material = files.read()?.parse(&files)?;
-        Ok(Self { files: Files::Node(files), current: Mutex::new(Arc::new(material)) })
+        let state = files.read()?.parse(&files)?;
+        Ok(Self { files: Files::Node(files), current: Mutex::new(Arc::new(state)) })
     }
 
     /// Loads only the trusted CAs, for a console. The result can dial but not accept connections.
     pub fn trusting(ca: &Path) -> Result<Self, TlsError> {
-        let material = Material::trusting(ca)?;
-        Ok(Self { files: Files::Console(ca.to_owned()), current: Mutex::new(Arc::new(material)) })
+        let state = TlsState::trusting(ca)?;
+        Ok(Self { files: Files::Console(ca.to_owned()), current: Mutex::new(Arc::new(state)) })
     }
 
     /// Reloads a console's trusted CAs. If the file is invalid, the previous CAs stay in use.
     pub fn reload_roots(&self) {
         if let Files::Console(ca) = &self.files
-            && let Ok(material) = Material::trusting(ca)
+            && let Ok(state) = TlsState::trusting(ca)
         {
-            self.install(material);
+            self.install(state);
         }
     }
 
     /// Checks that the current certificate belongs to `node` and is signed by a trusted CA. An
     /// expired or not yet valid certificate passes, because it can be renewed while the node runs.
     pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
-        match (&self.files, &self.material().identity) {
+        match (&self.files, &self.state().identity) {
             (Files::Node(files), Some(identity)) => identity.check(files, node, true),
             _ => Ok(()),
         }
@@ -263,33 +262,33 @@ impl Tls {
 
     /// Like [`Self::check`], but the certificate must be valid now.
     pub fn check_now(&self, node: NodeId) -> Result<(), TlsError> {
-        match (&self.files, &self.material().identity) {
+        match (&self.files, &self.state().identity) {
             (Files::Node(files), Some(identity)) => identity.check(files, node, false),
             _ => Ok(()),
         }
     }
 
-    /// Reloads a node's files if they have changed and peers would trust them. Returns whether new
-    /// certificates were installed. On error, the previous ones stay in use.
+    /// Reloads the node's certificate files if they have changed. Returns whether new certificates
+    /// were installed. If the new files fail validation, the previous certificates stay in use.
     pub fn renew(&self, node: NodeId) -> Result<bool, TlsError> {
         let Files::Node(files) = &self.files else { return Ok(false) };
-        let found = files.read()?;
-        if self.material().identity.as_ref().is_some_and(|identity| identity.digests == found.digests()) {
+        let contents = files.read()?;
+        if self.state().identity.as_ref().is_some_and(|identity| identity.digests == contents.digests()) {
             return Ok(false);
         }
-        let material = found.parse(files)?;
-        if let Some(identity) = &material.identity {
+        let state = contents.parse(files)?;
+        if let Some(identity) = &state.identity {
             identity.check(files, node, false)?;
         }
-        self.install(material);
+        self.install(state);
         Ok(true)
     }
 
     /// Warnings about certificates that expire soon or have expired.
     #[must_use]
     pub fn expiry_warnings(&self, now: SystemTime) -> Vec<String> {
-        let material = self.material();
-        let (Files::Node(files), Some(identity)) = (&self.files, &material.identity) else { return Vec::new() };
+        let state = self.state();
+        let (Files::Node(files), Some(identity)) = (&self.files, &state.identity) else { return Vec::new() };
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let cert = "replace it and its key with renewed ones: they are reloaded without a restart";
         let ca =
@@ -304,15 +303,15 @@ impl Tls {
     /// Returns the earliest expiry time of the node's certificate chain and its CA.
     #[must_use]
     pub fn earliest_expiry(&self) -> Option<Expiry> {
-        let material = self.material();
-        let identity = material.identity.as_ref()?;
+        let state = self.state();
+        let identity = state.identity.as_ref()?;
         identity.cert_expiry.into_iter().chain(identity.ca_expiry).min()
     }
 
     /// Accepts another node, which must present a valid certificate.
     pub async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
-        let stream = self.material().acceptors()?.peers.accept(wire).await?;
-        let name = name(stream.get_ref().1.peer_certificates())?;
+        let stream = self.state().acceptors()?.peers.accept(wire).await?;
+        let name = peer_name(stream.get_ref().1.peer_certificates())?;
         Ok((Box::new(stream), name))
     }
 
@@ -323,7 +322,7 @@ impl Tls {
 
     /// Accepts a client, and returns whether it presented a certificate, which must then be valid.
     pub async fn accept_client(&self, wire: Wire) -> io::Result<(Wire, bool)> {
-        let stream = self.material().acceptors()?.consoles.accept(wire).await?;
+        let stream = self.state().acceptors()?.consoles.accept(wire).await?;
         let has_certificate = stream.get_ref().1.peer_certificates().is_some();
         Ok((Box::new(stream), has_certificate))
     }
@@ -331,24 +330,24 @@ impl Tls {
     /// Connects to a node, which must present a valid certificate.
     pub async fn connect(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
         let server_name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
-        let stream = self.material().connector.connect(server_name, wire).await?;
-        let name = name(stream.get_ref().1.peer_certificates())?;
+        let stream = self.state().connector.connect(server_name, wire).await?;
+        let name = peer_name(stream.get_ref().1.peer_certificates())?;
         Ok((Box::new(stream), name))
     }
 
-    fn install(&self, material: Material) {
-        *lock(&self.current) = Arc::new(material);
+    fn install(&self, state: TlsState) {
+        *lock(&self.current) = Arc::new(state);
     }
 
-    fn material(&self) -> Arc<Material> {
+    fn state(&self) -> Arc<TlsState> {
         Arc::clone(&lock(&self.current))
     }
 }
 
-impl Material {
+impl TlsState {
     fn trusting(ca: &Path) -> Result<Self, TlsError> {
         let provider = Arc::new(crypto::ring::default_provider());
-        let client = client(&provider, Arc::new(read_roots(ca)?));
+        let client = client_builder(&provider, Arc::new(read_roots(ca)?));
         let client = client.map_err(|error| no_certificate(ca, &error))?.with_no_client_auth();
         Ok(Self { connector: connector(client), acceptors: None, identity: None })
     }
@@ -432,61 +431,61 @@ const fn is_validity_period_error(error: &rustls::Error) -> bool {
 }
 
 impl NodeFiles {
-    fn read(&self) -> Result<Contents, TlsError> {
+    fn read(&self) -> Result<FileContents, TlsError> {
         let key = read_secret(&self.key)?;
-        Ok(Contents { ca: read(&self.ca)?, cert: read(&self.cert)?, key })
+        Ok(FileContents { ca: read(&self.ca)?, cert: read(&self.cert)?, key })
     }
 }
 
 /// The contents of a node's CA, certificate and key files.
-struct Contents {
+struct FileContents {
     ca: Vec<u8>,
     cert: Vec<u8>,
     key: Vec<u8>,
 }
 
-impl Contents {
+impl FileContents {
     fn digests(&self) -> [u128; 3] {
         [&self.ca, &self.cert, &self.key].map(|bytes| xxh3_128(bytes))
     }
 
-    fn parse(&self, files: &NodeFiles) -> Result<Material, TlsError> {
+    fn parse(&self, files: &NodeFiles) -> Result<TlsState, TlsError> {
         let provider = Arc::new(crypto::ring::default_provider());
-        let trusted = certificates(&files.ca, &self.ca)?;
-        let roots = Arc::new(roots(&files.ca, &trusted)?);
-        let chain = certificates(&files.cert, &self.cert)?;
+        let trusted = parse_certificates(&files.ca, &self.ca)?;
+        let roots = Arc::new(root_store(&files.ca, &trusted)?);
+        let chain = parse_certificates(&files.cert, &self.cert)?;
         if let Some(why) = chain.first().and_then(|first| certificate::defect(first)) {
             return Err(TlsError::Defective { cert: files.cert.clone(), why });
         }
-        let private_key = key(&files.key, &self.key)?;
-        let unfit = |why: &dyn fmt::Display| TlsError::KeyMismatch {
+        let private_key = parse_key(&files.key, &self.key)?;
+        let key_mismatch = |why: &dyn fmt::Display| TlsError::KeyMismatch {
             cert: files.cert.clone(),
             key: files.key.clone(),
             why: why.to_string(),
         };
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
-        let required = verifier().build().map_err(|error| unfit(&error))?;
-        let optional = verifier().allow_unauthenticated().build().map_err(|error| unfit(&error))?;
+        let required = verifier().build().map_err(|error| key_mismatch(&error))?;
+        let optional = verifier().allow_unauthenticated().build().map_err(|error| key_mismatch(&error))?;
         let acceptor = |verifier| {
             let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_protocol_versions(&[&rustls::version::TLS13])
                 .and_then(|builder| {
                     builder.with_client_cert_verifier(verifier).with_single_cert(chain.clone(), private_key.clone_key())
                 })
-                .map_err(|error| unfit(&error))?;
+                .map_err(|error| key_mismatch(&error))?;
             // Disable session resumption, so that every connection verifies the certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
             Ok(TlsAcceptor::from(Arc::new(config)))
         };
-        let client = client(&provider, Arc::clone(&roots))
-            .map_err(|error| unfit(&error))?
+        let client = client_builder(&provider, Arc::clone(&roots))
+            .map_err(|error| key_mismatch(&error))?
             .with_client_auth_cert(chain.clone(), private_key.clone_key())
-            .map_err(|error| unfit(&error))?;
+            .map_err(|error| key_mismatch(&error))?;
         let acceptors = Acceptors { peers: acceptor(required)?, consoles: acceptor(optional)? };
         let expiry = |certificate: &CertificateDer<'_>| Expiry::of(certificate);
         let has_signed = |ca: &&CertificateDer<'static>| {
-            self::roots(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
+            root_store(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
         let identity = NodeIdentity {
             // Use the latest expiry among the CAs that signed this certificate, because the file
@@ -497,28 +496,28 @@ impl Contents {
             chain,
             digests: self.digests(),
         };
-        Ok(Material { connector: connector(client), acceptors: Some(acceptors), identity: Some(identity) })
+        Ok(TlsState { connector: connector(client), acceptors: Some(acceptors), identity: Some(identity) })
     }
 }
 
 /// Whether this PEM certificate is currently valid and signed by a CA in the file `ca`.
 pub fn is_signed_by(certificate: &str, ca: &Path) -> Result<bool, TlsError> {
-    Ok(verify(&certificates(ca, certificate.as_bytes())?, &Arc::new(read_roots(ca)?)).is_ok())
+    Ok(verify(&parse_certificates(ca, certificate.as_bytes())?, &Arc::new(read_roots(ca)?)).is_ok())
 }
 
 /// Reads a file of certificates.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    certificates(path, &read(path)?)
+    parse_certificates(path, &read(path)?)
 }
 
 /// Reads a file of CAs to trust.
 pub fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
-    roots(path, &read_certificates(path)?)
+    root_store(path, &read_certificates(path)?)
 }
 
 /// Reads a private key, refusing a file that other users can access.
 pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    key(path, &read_secret(path)?)
+    parse_key(path, &read_secret(path)?)
 }
 
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
@@ -528,7 +527,7 @@ fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
     })
 }
 
-fn key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(pem).map_err(|error| TlsError::Pem {
         path: path.to_owned(),
         wanted: KEY,
@@ -565,13 +564,13 @@ fn no_certificate(path: &Path, why: &dyn fmt::Display) -> TlsError {
     TlsError::Pem { path: path.to_owned(), wanted: CERTIFICATE, why: why.to_string() }
 }
 
-fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn parse_certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let found = found.map_err(|error| no_certificate(path, &error))?;
     if found.is_empty() { Err(no_certificate(path, &missing_pem(pem))) } else { Ok(found) }
 }
 
-fn roots(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+fn root_store(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates {
         roots.add(certificate.clone()).map_err(|error| no_certificate(path, &error))?;
@@ -579,17 +578,17 @@ fn roots(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<RootCe
     Ok(roots)
 }
 
-fn name(presented: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
+fn peer_name(presented: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
     let first = presented
         .and_then(<[_]>::first)
         .ok_or_else(|| io::Error::other("the other side did not present a certificate"))?;
     Ok(PeerName { certificate: first.clone() })
 }
 
-type Client = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
+type ClientBuilder = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
 
-fn client(provider: &Arc<CryptoProvider>, roots: Arc<RootCertStore>) -> Result<Client, rustls::Error> {
-    let verifier = Arc::new(SignedByCa { roots, algorithms: provider.signature_verification_algorithms });
+fn client_builder(provider: &Arc<CryptoProvider>, roots: Arc<RootCertStore>) -> Result<ClientBuilder, rustls::Error> {
+    let verifier = Arc::new(CaOnlyVerifier { roots, algorithms: provider.signature_verification_algorithms });
     Ok(ClientConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .dangerous()
@@ -604,12 +603,12 @@ fn connector(mut config: ClientConfig) -> TlsConnector {
 
 /// A verifier that trusts any certificate signed by the CA, regardless of its name.
 #[derive(Debug)]
-struct SignedByCa {
+struct CaOnlyVerifier {
     roots: Arc<RootCertStore>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for SignedByCa {
+impl ServerCertVerifier for CaOnlyVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

@@ -10,8 +10,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use serde::{Deserialize, Serialize};
 
-use crate::transport::certificate::issuer_hash;
-use crate::transport::expiry::Expiry;
+use crate::transport::certificate::{Expiry, issuer_hash};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ServerCertificate {

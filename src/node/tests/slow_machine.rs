@@ -19,14 +19,14 @@ const COMMAND_TICKS: u64 = 10;
 /// Three nodes with perfect disks and links, whose state machines run in the background.
 struct SlowCluster {
     nodes: Vec<Node>,
-    wire: VecDeque<Envelope>,
+    in_flight: VecDeque<Envelope>,
     /// The state machines that are running in the background, as (node, tick at which it finishes,
     /// machine).
     in_background: Vec<(usize, u64, Box<Applier>)>,
     now: u64,
     /// The ticks at which node 1 sent a heartbeat to node 2.
     heartbeats: Vec<u64>,
-    answers: Vec<(Ticket, ClientOutcome)>,
+    outcomes: Vec<(Ticket, ClientOutcome)>,
     frozen: Vec<FrozenState>,
 }
 
@@ -40,8 +40,15 @@ impl SlowCluster {
             Node::new(raft, ReplicatedState::new(Box::new(Ledger::default())), 10_000)
         };
         let nodes = (1..=3).map(node).collect();
-        let (wire, in_background, heartbeats, answers, frozen) = Default::default();
-        let mut cluster = Self { nodes, wire, in_background, now: 0, heartbeats, answers, frozen };
+        let mut cluster = Self {
+            nodes,
+            in_flight: VecDeque::new(),
+            in_background: Vec::new(),
+            now: 0,
+            heartbeats: Vec::new(),
+            outcomes: Vec::new(),
+            frozen: Vec::new(),
+        };
         while cluster.nodes[0].status().role != Role::Leader {
             cluster.now += 1;
             cluster.turn(0, vec![NodeInput::Tick]);
@@ -66,18 +73,18 @@ impl SlowCluster {
                         if to_second && envelope.message.kind() == MessageKind::Heartbeat {
                             self.heartbeats.push(now);
                         }
-                        self.wire.push_back(envelope);
+                        self.in_flight.push_back(envelope);
                     }
                     NodeOutput::Persist(persist) => persisted.push(NodeInput::Persisted(persist.point)),
                     NodeOutput::Work(machine) => self.in_background.push((node_index, now + COMMAND_TICKS, machine)),
-                    NodeOutput::Answer(ticket, outcome) => self.answers.push((ticket, outcome)),
+                    NodeOutput::Answer(ticket, outcome) => self.outcomes.push((ticket, outcome)),
                     NodeOutput::Frozen(_, state) => self.frozen.push(*state),
                     _ => {}
                 }
             }
             if !persisted.is_empty() {
                 todo.push_back((node_index, persisted));
-            } else if let Some(envelope) = self.wire.pop_front() {
+            } else if let Some(envelope) = self.in_flight.pop_front() {
                 todo.push_back((envelope.to.0 as usize - 1, vec![NodeInput::Receive(envelope)]));
             }
         }
@@ -88,7 +95,7 @@ impl SlowCluster {
             self.now += 1;
             let now = self.now;
             for (node_index, _, mut machine) in
-                self.in_background.extract_if(.., |(_, back_at, _)| *back_at <= now).collect::<Vec<_>>()
+                self.in_background.extract_if(.., |(_, done_at, _)| *done_at <= now).collect::<Vec<_>>()
             {
                 let mut is_first = true;
                 machine.work(&mut || std::mem::take(&mut is_first));
@@ -106,7 +113,7 @@ impl SlowCluster {
 
     /// Returns the index and value of the state machine's reply to a client.
     fn reply(&self, ticket: u64) -> Option<(Index, u64)> {
-        let (_, outcome) = self.answers.iter().find(|(answered, _)| *answered == Ticket(ticket))?;
+        let (_, outcome) = self.outcomes.iter().find(|(answered, _)| *answered == Ticket(ticket))?;
         match outcome {
             ClientOutcome::Applied { position: crate::raft::LogPosition { index, .. }, reply }
             | ClientOutcome::Value { index, reply } => {
@@ -124,7 +131,7 @@ fn slow_commands_do_not_delay_heartbeats() {
     cluster.submit(1..11);
     cluster.ticks(10 * COMMAND_TICKS + 1);
     let replies: Vec<_> = (1..11).filter_map(|ticket| cluster.reply(ticket)).collect();
-    assert_eq!(replies, (1..11).map(|line| (Index(line + 1), line)).collect::<Vec<_>>(), "all, in order");
+    assert_eq!(replies, (1..11).map(|count| (Index(count + 1), count)).collect::<Vec<_>>(), "all, in order");
     let gaps: Vec<_> = cluster.heartbeats.windows(2).map(|two| two[1] - two[0]).collect();
     assert!(gaps.len() >= 19 && gaps.iter().all(|gap| *gap <= 5), "a heartbeat every 50 ms: {gaps:?}");
     for node in &cluster.nodes {
@@ -166,11 +173,11 @@ fn leader_answers_busy_when_its_state_machine_lags() {
     cluster.submit(1..4);
     cluster.submit(4..6);
     let busy = |cluster: &SlowCluster, ticket| {
-        cluster.answers.iter().any(|(answered, outcome)| {
+        cluster.outcomes.iter().any(|(answered, outcome)| {
             *answered == Ticket(ticket) && matches!(outcome, ClientOutcome::Busy { uncommitted_bytes: 1.. })
         })
     };
-    assert!(busy(&cluster, 4) && busy(&cluster, 5), "{:?}", cluster.answers);
+    assert!(busy(&cluster, 4) && busy(&cluster, 5), "{:?}", cluster.outcomes);
     cluster.ticks(2 * COMMAND_TICKS);
     cluster.submit(6..7);
     cluster.ticks(4 * COMMAND_TICKS);
@@ -197,7 +204,7 @@ fn state_machine_superseded_by_snapshot_is_discarded() {
         })
     };
     let mut in_background = Vec::new();
-    let mut answers = Vec::new();
+    let mut outcomes = Vec::new();
     let mut newer = ReplicatedState::new(Box::new(Ledger::default()));
     (1..=5).for_each(|index| drop(newer.apply(&9_i64.to_le_bytes(), at(index))));
     let mut newer = Some(newer);
@@ -215,7 +222,7 @@ fn state_machine_superseded_by_snapshot_is_discarded() {
                 inputs.extend(newer.take().map(|state| NodeInput::Restored { meta, state }));
             }
             NodeOutput::Work(machine) => in_background.push(machine),
-            NodeOutput::Answer(ticket, outcome) => answers.push((ticket, outcome)),
+            NodeOutput::Answer(ticket, outcome) => outcomes.push((ticket, outcome)),
             _ => {}
         });
     }
@@ -225,11 +232,11 @@ fn state_machine_superseded_by_snapshot_is_discarded() {
         machine.work(&mut || true);
         node.turn(0, [NodeInput::Worked(machine)], &mut |output| match output {
             NodeOutput::Applied { .. } => panic!("an entry covered by the snapshot was reported as applied"),
-            NodeOutput::Answer(ticket, outcome) => answers.push((ticket, outcome)),
+            NodeOutput::Answer(ticket, outcome) => outcomes.push((ticket, outcome)),
             _ => {}
         });
     }
     let balance = Bytes::copy_from_slice(&45_i64.to_le_bytes());
     assert_eq!(node.machine().map(|machine| machine.query(b"")), Some(balance.clone()));
-    assert_eq!(answers, [(Ticket(1), ClientOutcome::Value { index: Index(5), reply: balance })]);
+    assert_eq!(outcomes, [(Ticket(1), ClientOutcome::Value { index: Index(5), reply: balance })]);
 }

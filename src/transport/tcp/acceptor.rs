@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::dialer::{FRAME_BYTES_MAX, HANDSHAKE_TIMEOUT, PeerFrame, Pong, SILENCE_TIMEOUT, WRITE_TIMEOUT};
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, NonceProof, PeerHello, PeerRefusal};
 use super::node_info::NodeInfo;
-use super::peer::{Peer, count};
-use super::{Local, Shared};
+use super::peer::{Peer, increment};
+use super::{LocalNode, Shared};
 use crate::raft::{Envelope, NodeId};
 use crate::transport::admission::{Handshake, HandshakeAborted, HandshakeLimits};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -30,7 +30,7 @@ pub const HANDSHAKE_LIMITS: HandshakeLimits =
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Accepts connections of peers for as long as the node is attached.
-pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>) {
+pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>) {
     let mut listener = shared.listener.lock().await;
     let mut connections = JoinSet::new();
     loop {
@@ -51,15 +51,15 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>) {
     }
 }
 
-async fn serve(shared: Arc<Shared>, local: Arc<Local>, wire: Wire, from: SocketAddr, handshake: Handshake) {
+async fn serve(shared: Arc<Shared>, local: Arc<LocalNode>, wire: Wire, from: SocketAddr, handshake: Handshake) {
     match handshake.run(accept_handshake(&shared, &local, wire, from, &handshake)).await {
         Ok(Ok((reader, writer, negotiated))) => {
             if let Some(peer) = shared.roster.get(negotiated.peer.from) {
                 receive(&shared, &local, &peer, reader, writer, &negotiated).await;
             }
         }
-        Ok(Err((error, claimed))) => shared.note_failed_handshake(&error, claimed, from),
-        Err(HandshakeAborted::TimedOut) => count(&shared.malformed, 1),
+        Ok(Err((error, claimed))) => shared.record_failed_handshake(&error, claimed, from),
+        Err(HandshakeAborted::TimedOut) => increment(&shared.malformed, 1),
         Err(HandshakeAborted::Evicted) => {}
     }
 }
@@ -68,7 +68,7 @@ type Accepted = (FrameReader, FrameWriter, Negotiated);
 
 async fn accept_handshake(
     shared: &Arc<Shared>,
-    local: &Local,
+    local: &LocalNode,
     wire: Wire,
     from: SocketAddr,
     handshake: &Handshake,
@@ -86,11 +86,11 @@ async fn accept_handshake(
     let ours = local.hello(shared, shared.spec.node);
     let check = |theirs: &PeerHello| {
         if theirs.is_bootstrap_check() {
-            if shared.roster.remembers(theirs.from) {
+            if shared.roster.has_seen(theirs.from) {
                 return Err(PeerRefusal::StartedBefore);
             }
         } else if theirs.is_cluster_id_request() {
-            if !shared.roster.is_free(theirs.from) {
+            if !shared.roster.is_id_available(theirs.from) {
                 return Err(PeerRefusal::Store);
             }
         } else if !shared.roster.admits(theirs.from, NodeInfo::decode(&theirs.more).membership.as_ref()) {
@@ -110,11 +110,12 @@ async fn accept_handshake(
     let echo = NonceProof::Echo(ours.nonce);
     let accepted = handshake::accept(&mut reader, &mut writer, ours, check, identify).await;
     match &accepted {
-        Ok(negotiated) => shared.accepted_by(&negotiated.peer).await,
+        Ok(negotiated) => shared.on_accepted_by(&negotiated.peer).await,
         Err((HandshakeError::RefusedThere(refusal), Some(peer))) if refusal.is_about_store() => {
-            // With TLS, `check` has verified the caller's certificate.
+            // Act on the peer's refusal only if it cannot be a replay. With TLS, the verified
+            // certificate proves that. Without TLS, the peer must echo our nonce.
             if shared.spec.tls.is_some() || reader.next().await.is_ok_and(|proof| proof == Some(echo)) {
-                shared.refused_by(*peer, *refusal).await;
+                shared.on_refused_by(*peer, *refusal).await;
             }
         }
         Err(_) => {}
@@ -125,57 +126,57 @@ async fn accept_handshake(
 /// Receives a peer's messages until the connection ends or a newer one replaces it.
 async fn receive(
     shared: &Shared,
-    local: &Local,
+    local: &LocalNode,
     peer: &Arc<Peer>,
     mut reader: FrameReader,
     mut writer: FrameWriter,
     negotiated: &Negotiated,
 ) {
     // Give up if the peer has restarted and reconnected since this handshake.
-    let Some(number) = peer.open_inbound(&negotiated.peer) else { return };
+    let Some(connection_id) = peer.open_inbound(&negotiated.peer) else { return };
     peer.set_version(negotiated.version);
     reader.set_max_bytes(FRAME_BYTES_MAX);
     reader.set_seed(negotiated.seed);
     writer.set_seed(negotiated.seed);
     let mut newest = peer.inbound.subscribe();
     let reason = tokio::select! {
-        reason = read(shared, local, peer, &mut reader, &mut writer, negotiated, number) => reason,
-        _ = newest.wait_for(|newest| *newest != number) => REPLACED.to_owned(),
+        reason = read_frames(shared, local, peer, &mut reader, &mut writer, negotiated, connection_id) => reason,
+        _ = newest.wait_for(|newest| *newest != connection_id) => REPLACED.to_owned(),
     };
-    peer.close_inbound(number);
+    peer.close_inbound(connection_id);
     tracing::debug!("connection from {}: {reason}", peer.id);
 }
 
 const REPLACED: &str = "a newer connection replaced it";
 
 /// Reads frames until the connection fails, and returns the reason.
-async fn read(
+async fn read_frames(
     shared: &Shared,
-    local: &Local,
+    local: &LocalNode,
     peer: &Peer,
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
     negotiated: &Negotiated,
-    number: u64,
+    connection_id: u64,
 ) -> String {
     let expected = (peer.id, shared.spec.node, negotiated.peer.epoch);
     // Resetting one timer costs less than creating a new one for each frame.
-    let mut silent = pin!(sleep(SILENCE_TIMEOUT));
+    let mut silence_timer = pin!(sleep(SILENCE_TIMEOUT));
     loop {
         let before = reader.bytes();
-        silent.as_mut().reset(Instant::now() + SILENCE_TIMEOUT);
+        silence_timer.as_mut().reset(Instant::now() + SILENCE_TIMEOUT);
         let frame = tokio::select! {
             biased;
             frame = reader.next::<PeerFrame>() => frame,
-            () = &mut silent => return format!("nothing received for {SILENCE_TIMEOUT:?}"),
+            () = &mut silence_timer => return format!("nothing received for {SILENCE_TIMEOUT:?}"),
         };
-        count(&peer.counts.bytes_in, reader.bytes() - before);
+        increment(&peer.counts.bytes_in, reader.bytes() - before);
         let envelope = match frame {
             Ok(Some(PeerFrame::Message(envelope))) => envelope,
             Ok(Some(PeerFrame::Ping(ping))) => {
                 let before = writer.bytes();
                 let answered = timeout(WRITE_TIMEOUT, writer.send(&Pong(ping))).await;
-                count(&peer.counts.bytes_out, writer.bytes() - before);
+                increment(&peer.counts.bytes_out, writer.bytes() - before);
                 match answered {
                     Ok(Ok(())) => continue,
                     Ok(Err(error)) => return error.to_string(),
@@ -192,28 +193,28 @@ async fn read(
             }
             Ok(None) => return "the peer closed it".to_owned(),
             Err(error) => {
-                count(&shared.malformed, 1);
+                increment(&shared.malformed, 1);
                 return error.to_string();
             }
         };
         if (envelope.from, envelope.to, envelope.epoch) != expected {
-            count(&peer.counts.forged, 1);
+            increment(&peer.counts.forged, 1);
             let Envelope { from, to, epoch, .. } = envelope;
             tracing::warn!("{} sent a message from {from} to {to} in epoch {}: connection closed", peer.id, epoch.0);
             return "it sent a message that is not its own".to_owned();
         }
-        if shared.exclusion.is_active() || !shared.line.lock().admits(&envelope) {
+        if shared.exclusion.is_active() || !shared.delay_line.lock().admits(&envelope) {
             continue;
         }
         // Holding this borrow keeps a newer connection from taking over during delivery.
         let newest = peer.inbound.borrow();
-        if *newest != number {
+        if *newest != connection_id {
             return REPLACED.to_owned();
         }
         peer.prober().receive_message(envelope.message.cost_bytes());
         match local.inbox.try_send(envelope) {
-            Ok(()) => count(&peer.counts.received, 1),
-            Err(TrySendError::Full(_)) => count(&peer.counts.by_inbox, 1),
+            Ok(()) => increment(&peer.counts.received, 1),
+            Err(TrySendError::Full(_)) => increment(&peer.counts.by_inbox, 1),
             Err(TrySendError::Closed(_)) => return "the node was detached".to_owned(),
         }
     }

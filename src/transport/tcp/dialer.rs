@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal};
-use super::peer::{DialError, Peer, count};
-use super::{Local, Shared};
+use super::peer::{DialError, Peer, increment};
+use super::{LocalNode, Shared};
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, Epoch, MEMBERS_SINCE, NodeId};
 use crate::transport::address;
@@ -50,7 +50,7 @@ const TLS_MISMATCH_ADVICE: &str = "pass --tls-ca, --tls-cert and --tls-key to al
 /// The approximate maximum size of one write. Pings can be sent between two batches.
 const BATCH_BYTES: u64 = 1 << 20;
 
-/// What a dialer sends after the handshake.
+/// A frame that the connecting side sends after the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "nearly all are messages")]
 pub enum PeerFrame {
@@ -64,12 +64,13 @@ pub enum PeerFrame {
     Probe(Probe),
 }
 
-/// The reply to [`PeerFrame::Ping`], and the only frame that an acceptor sends after the handshake.
+/// The reply to [`PeerFrame::Ping`]. After the handshake, the accepting side of a connection sends
+/// only this frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pong(pub u64);
 
 /// How a connection, or the attempt to make one, ended.
-enum Ended {
+enum Disconnect {
     /// The connection was open for at least [`STABLE_AFTER`].
     WasStable(String),
     Failed(String),
@@ -83,7 +84,7 @@ enum Ended {
     },
 }
 
-impl Ended {
+impl Disconnect {
     fn into_reason(self) -> String {
         match self {
             Self::WasStable(reason) | Self::Failed(reason) => reason,
@@ -101,27 +102,27 @@ struct Connection {
 }
 
 /// Keeps a connection to `peer` for as long as the node is attached.
-pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>) {
+pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>, peer: Arc<Peer>) {
     let mut rng = Rng::new(shared.spec.seed).fork(shared.spec.node.0.rotate_left(32) ^ peer.id.0);
     let mut retry = RETRY_FIRST;
     loop {
-        let ended = connect(&shared, &local, &peer).await;
-        let pause = match &ended {
-            Ended::WasStable(_) => {
+        let disconnect = connect(&shared, &local, &peer).await;
+        let pause = match &disconnect {
+            Disconnect::WasStable(_) => {
                 retry = RETRY_FIRST;
                 retry
             }
-            Ended::Failed(_) | Ended::TlsFailed(_) => {
+            Disconnect::Failed(_) | Disconnect::TlsFailed(_) => {
                 let pause = retry;
                 retry = (retry * 2).min(RETRY_MAX);
                 pause
             }
-            Ended::Refused { is_misdirected: true, .. } if peer.candidates().len() > 1 => RETRY_MAX,
-            Ended::Refused { .. } => RETRY_REFUSED,
+            Disconnect::Refused { is_misdirected: true, .. } if peer.candidates().len() > 1 => RETRY_MAX,
+            Disconnect::Refused { .. } => RETRY_REFUSED,
         };
-        peer.note_connect_error(match ended {
-            Ended::WasStable(reason) | Ended::Failed(reason) => DialError::Transient(sanitize_str(&reason)),
-            Ended::TlsFailed(problem) | Ended::Refused { problem, .. } => {
+        peer.record_dial_error(match disconnect {
+            Disconnect::WasStable(reason) | Disconnect::Failed(reason) => DialError::Transient(sanitize_str(&reason)),
+            Disconnect::TlsFailed(problem) | Disconnect::Refused { problem, .. } => {
                 DialError::Alarm(Problem { text: sanitize_str(&problem.text), ..problem })
             }
         });
@@ -134,20 +135,16 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<Local>, peer: Arc<Peer>)
     }
 }
 
-const fn failed(reason: String) -> Ended {
-    Ended::Failed(reason)
-}
-
-fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) -> Ended {
-    let alarm = |reason| Ended::TlsFailed(Problem::explain_refused_peer(AlarmKind::Tls, peer, reason));
-    let refused = |refusal: &PeerRefusal, reason| Ended::Refused {
+fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) -> Disconnect {
+    let alarm = |reason| Disconnect::TlsFailed(Problem::about_peer(AlarmKind::Tls, peer, reason));
+    let refused = |refusal: &PeerRefusal, reason| Disconnect::Refused {
         problem: refusal.problem(peer, !matches!(error, HandshakeError::RefusedThere(_)), reason),
         is_misdirected: matches!(
             refusal,
             PeerRefusal::NotAPeer | PeerRefusal::Cluster | PeerRefusal::WrongNode { .. } | PeerRefusal::Certificate
         ),
     };
-    let distrust = match error {
+    let rejection = match error {
         HandshakeError::RefusedHere(refusal) => {
             return refused(refusal, refusal.explain_refused_peer(peer, peer_address));
         }
@@ -168,74 +165,79 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
         }
         HandshakeError::Frame(_) | HandshakeError::Closed | HandshakeError::Introduced => None,
     };
-    match distrust {
+    match rejection {
         Some(CertificateRejection::Theirs(reason)) => {
             alarm(format!("the certificate of {peer} at {peer_address} {reason}"))
         }
         Some(CertificateRejection::Ours(reason)) => {
             let text = format!("{peer} at {peer_address} does not accept the certificate of this node: {reason}");
-            Ended::TlsFailed(Problem::local(AlarmKind::Tls, text))
+            Disconnect::TlsFailed(Problem::local(AlarmKind::Tls, text))
         }
-        None => failed(format!("handshake with {peer_address}: {error}")),
+        None => Disconnect::Failed(format!("handshake with {peer_address}: {error}")),
     }
 }
 
 /// Connects at the first address that works, and uses the connection until it ends.
-async fn connect(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Ended {
+async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Disconnect {
     let mut connection = match dial_any(shared, local, peer).await {
         Ok(connection) => connection,
-        Err(ended) => return ended,
+        Err(disconnect) => return disconnect,
     };
     loop {
         let Connection { peer_address, mut reader, mut writer, negotiated } = connection;
         let mut restarts = peer.restarts.subscribe();
         // The peer may have restarted and connected to this node since the handshake.
         if !peer.is_current(&negotiated.peer) {
-            return failed(format!("{} restarted during the handshake", peer.id));
+            return Disconnect::Failed(format!("{} restarted during the handshake", peer.id));
         }
         peer.set_version(negotiated.version);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
         reader.set_seed(negotiated.seed);
         writer.set_seed(negotiated.seed);
-        peer.drop_stale();
+        increment(&peer.counts.by_age, peer.send_queue.drop_stale());
         let started = Instant::now();
         let _open = peer.open_outbound(&peer_address);
         let reason = tokio::select! {
             biased;
-            better = Box::pin(dial_configured(shared, local, peer, &peer_address)) => {
-                connection = better;
+            preferred = Box::pin(dial_configured(shared, local, peer, &peer_address)) => {
+                connection = preferred;
                 continue;
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
             () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
-            reason = exchange(shared, peer, (local.incarnation.epoch, negotiated.version), reader, writer) => reason,
+            reason = exchange(shared, peer, local.incarnation.epoch, negotiated.version, reader, writer) => reason,
         };
         let reason = format!("connection to {peer_address}: {reason}");
-        return if started.elapsed() >= STABLE_AFTER { Ended::WasStable(reason) } else { failed(reason) };
+        return if started.elapsed() >= STABLE_AFTER {
+            Disconnect::WasStable(reason)
+        } else {
+            Disconnect::Failed(reason)
+        };
     }
 }
 
 /// Tries each address of the peer. On failure, returns the peer's refusal if there was one, or else
 /// the first error.
-async fn dial_any(shared: &Arc<Shared>, local: &Local, peer: &Peer) -> Result<Connection, Ended> {
+async fn dial_any(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Result<Connection, Disconnect> {
     let mut first_error = None;
     for peer_address in peer.candidates() {
         match dial(shared, local, peer, &peer_address).await {
             Ok(connection) => return Ok(connection),
-            Err(refused @ Ended::Refused { is_misdirected: false, .. }) => return Err(refused),
+            Err(refused @ Disconnect::Refused { is_misdirected: false, .. }) => return Err(refused),
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(first_error.unwrap_or_else(|| failed(format!("the address of {} is not known yet", peer.id))))
+    Err(first_error.unwrap_or_else(|| Disconnect::Failed(format!("the address of {} is not known yet", peer.id))))
 }
 
-/// Keeps dialing the peer's configured address while the current connection uses the fallback
-/// address `used`.
-async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used: &str) -> Connection {
+/// Retries the peer's configured address while the peer is connected through a `fallback` address.
+/// Returns the new connection once the configured address works.
+async fn dial_configured(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer, fallback: &str) -> Connection {
     let mut route = peer.route.subscribe();
     loop {
-        let configured = route.borrow_and_update().configured.clone().filter(|configured| configured.address != used);
+        let configured =
+            route.borrow_and_update().configured.clone().filter(|configured| configured.address != fallback);
         let Some(configured) = configured else {
             // This cannot fail, because `peer` owns the channel's sender.
             let _ = route.changed().await;
@@ -244,8 +246,8 @@ async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used:
         match dial(shared, local, peer, &configured.address).await {
             Ok(connection) => return connection,
             Err(error) if peer.route.borrow().configured.as_ref() == Some(&configured) => {
-                let is_misdirected = matches!(error, Ended::Refused { .. });
-                peer.note_bypassed(configured, &error.into_reason(), is_misdirected);
+                let is_misdirected = matches!(error, Disconnect::Refused { .. });
+                peer.record_fallback_used(configured, &error.into_reason(), is_misdirected);
             }
             Err(_) => {}
         }
@@ -254,19 +256,26 @@ async fn dial_configured(shared: &Arc<Shared>, local: &Local, peer: &Peer, used:
 }
 
 /// Repeats the handshake with a peer, so that the peer receives this node's current metadata.
-pub(super) async fn repeat_handshake(shared: &Arc<Shared>, local: &Local, peer: &Peer) {
+pub(super) async fn repeat_handshake(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) {
     if let Err(error) = dial_any(shared, local, peer).await {
         tracing::debug!("{} was not told: {}", peer.id, error.into_reason());
     }
 }
 
 /// Connects to one address and performs the handshake.
-async fn dial(shared: &Arc<Shared>, local: &Local, peer: &Peer, peer_address: &str) -> Result<Connection, Ended> {
+async fn dial(
+    shared: &Arc<Shared>,
+    local: &LocalNode,
+    peer: &Peer,
+    peer_address: &str,
+) -> Result<Connection, Disconnect> {
     shared.spec.net.look_up(peer_address).await;
     let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(peer_address)).await {
         Ok(Ok(wire)) => wire,
-        Ok(Err(error)) => return Err(failed(format!("connecting to {peer_address}: {error}"))),
-        Err(_) => return Err(failed(format!("connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}"))),
+        Ok(Err(error)) => return Err(Disconnect::Failed(format!("connecting to {peer_address}: {error}"))),
+        Err(_) => {
+            return Err(Disconnect::Failed(format!("connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}")));
+        }
     };
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {
         let (wire, name) = match &shared.spec.tls {
@@ -285,15 +294,17 @@ async fn dial(shared: &Arc<Shared>, local: &Local, peer: &Peer, peer_address: &s
         Ok::<_, HandshakeError>(Connection { peer_address: peer_address.to_owned(), reader, writer, negotiated })
     });
     let Ok(mut connection) = handshake.await else {
-        return Err(failed(format!("handshake with {peer_address}: no response in {HANDSHAKE_TIMEOUT:?}")));
+        return Err(Disconnect::Failed(format!("handshake with {peer_address}: no response in {HANDSHAKE_TIMEOUT:?}")));
     };
     match &mut connection {
         Ok(connection) => {
-            shared.roster.locate(peer.id, peer_address);
-            shared.accepted_by(&connection.negotiated.peer).await;
+            shared.roster.record_reached(peer.id, peer_address);
+            shared.on_accepted_by(&connection.negotiated.peer).await;
         }
-        Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => shared.roster.locate(*here, peer_address),
-        Err(HandshakeError::RefusedThere(refusal)) => shared.refused_by(peer.id, *refusal).await,
+        Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => {
+            shared.roster.record_reached(*here, peer_address)
+        }
+        Err(HandshakeError::RefusedThere(refusal)) => shared.on_refused_by(peer.id, *refusal).await,
         Err(_) => {}
     }
     connection.map_err(|error| handshake_failed(&error, peer.id, peer_address))
@@ -303,13 +314,14 @@ async fn dial(shared: &Arc<Shared>, local: &Local, peer: &Peer, peer_address: &s
 async fn exchange(
     shared: &Shared,
     peer: &Peer,
-    epoch_and_version: (Epoch, u16),
+    epoch: Epoch,
+    version: u16,
     reader: FrameReader,
     writer: FrameWriter,
 ) -> String {
     tokio::select! {
         reason = read_pongs(peer, reader) => reason,
-        reason = write_queue(shared, peer, epoch_and_version, writer) => reason,
+        reason = write_queue(shared, peer, epoch, version, writer) => reason,
     }
 }
 
@@ -317,7 +329,7 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
     loop {
         let before = reader.bytes();
         let pong = timeout(SILENCE_TIMEOUT, reader.next::<Pong>()).await;
-        count(&peer.counts.bytes_in, reader.bytes() - before);
+        increment(&peer.counts.bytes_in, reader.bytes() - before);
         match pong {
             // A pong only shows that the peer is alive. Latency is measured by probes.
             Ok(Ok(Some(Pong(_)))) => {}
@@ -328,32 +340,32 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
     }
 }
 
-async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16), mut writer: FrameWriter) -> String {
+async fn write_queue(shared: &Shared, peer: &Peer, epoch: Epoch, version: u16, mut writer: FrameWriter) -> String {
     let mut ping_at = Instant::now();
     let mut pings = 0;
-    let mut ping_late = pin!(sleep_until(ping_at));
+    let mut ping_deadline = pin!(sleep_until(ping_at));
     let mut sent_addresses = Vec::new();
     loop {
-        let batch = peer.take(BATCH_BYTES);
-        let mut probes = peer.take_probes();
+        let batch = peer.send_queue.take_batch(BATCH_BYTES);
+        let mut probes = peer.send_queue.take_probes();
         probes.retain(|_| version >= PROBES_SINCE);
-        let damaged = peer.take_damaged().filter(|envelope| envelope.epoch == epoch);
+        let corrupted = peer.send_queue.take_corrupted().filter(|envelope| envelope.epoch == epoch);
         // Each write wakes the peer, so send a ping early if it can share a write with probes.
         let is_ping_due =
             Instant::now() + if probes.is_empty() { Duration::ZERO } else { PING_INTERVAL / 2 } >= ping_at;
-        if batch.is_empty() && probes.is_empty() && damaged.is_none() && !is_ping_due {
+        if batch.is_empty() && probes.is_empty() && corrupted.is_none() && !is_ping_due {
             // Wait for a message, a probe, or the next ping.
             tokio::select! {
                 biased;
-                () = peer.queued.notified() => {}
-                () = &mut ping_late => {}
+                () = peer.send_queue.wait_for_push() => {}
+                () = &mut ping_deadline => {}
             }
             continue;
         }
         if is_ping_due {
             ping_at = Instant::now() + PING_INTERVAL;
             pings += 1;
-            ping_late.set(sleep_until(ping_at + PING_SLACK));
+            ping_deadline.set(sleep_until(ping_at + PING_SLACK));
         }
         let before = writer.bytes();
         let written = timeout(WRITE_TIMEOUT, async {
@@ -362,14 +374,14 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
                 let Some(message) = envelope.message.for_version(version) else { continue };
                 let envelope = Envelope { message, ..envelope };
                 match writer.feed(&PeerFrame::Message(envelope)).await {
-                    Err(FrameError::TooLong { .. } | FrameError::Value(_)) => count(&peer.counts.unfit, 1),
-                    fed => fed?,
+                    Err(FrameError::TooLong { .. } | FrameError::Value(_)) => increment(&peer.counts.unfit, 1),
+                    result => result?,
                 }
             }
-            if let Some(envelope) =
-                damaged.and_then(|it| Some(Envelope { message: it.message.for_version(version)?, ..it }))
+            if let Some(envelope) = corrupted
+                .and_then(|envelope| Some(Envelope { message: envelope.message.for_version(version)?, ..envelope }))
             {
-                writer.feed_damaged(&PeerFrame::Message(envelope)).await?;
+                writer.feed_corrupted(&PeerFrame::Message(envelope)).await?;
             }
             for probe in probes {
                 writer.feed(&PeerFrame::Probe(probe)).await?;
@@ -385,7 +397,7 @@ async fn write_queue(shared: &Shared, peer: &Peer, (epoch, version): (Epoch, u16
             writer.flush().await
         })
         .await;
-        count(&peer.counts.bytes_out, writer.bytes() - before);
+        increment(&peer.counts.bytes_out, writer.bytes() - before);
         match written {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return error.to_string(),

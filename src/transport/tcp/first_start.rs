@@ -1,21 +1,22 @@
-//! Decides whether a node with an empty data directory may found its cluster. The server and the
-//! simulator share these rules.
+//! Decides whether a node with an empty data directory may bootstrap a new cluster. The server and
+//! the simulator share these rules.
 
 use super::introduction::BootstrapReply;
 use crate::raft::NodeId;
 use crate::transport::cluster_id;
 use crate::util::mutants::mutant;
 
-/// What a node started with `--bootstrap-once` has learned about whether its cluster already
-/// exists.
+/// Collects evidence of whether the cluster already exists, before a node acts on
+/// `--bootstrap-once`.
 pub(crate) struct FirstStart<'a> {
     name: &'a str,
-    /// The id that the cluster would get.
+    /// The cluster id that bootstrapping would produce.
     cluster: u128,
     founders: Vec<NodeId>,
     /// Whether another founding member is running and has never seen this node.
     is_expected: bool,
-    /// A node that has dialed this one and is not a founding member, so it must have joined later.
+    /// A node outside the initial member list that has connected to this node. It must have joined
+    /// after the cluster was bootstrapped.
     later_member: Option<NodeId>,
 }
 
@@ -29,7 +30,8 @@ impl<'a> FirstStart<'a> {
     pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &BootstrapReply) -> Result<(), NodeId> {
         match *reply {
             BootstrapReply::Remembered => Err(peer),
-            // The cluster was recovered or restored without this node.
+            // The peer's cluster has the same name but a different id, so it was recovered or
+            // restored without this node.
             BootstrapReply::New { cluster }
                 if cluster >> 1 != self.cluster >> 1 && cluster_id::has_name(cluster, self.name) =>
             {
@@ -49,15 +51,16 @@ impl<'a> FirstStart<'a> {
         }
     }
 
-    /// Whether another founding member is waiting for this node's first start. If so, this node
-    /// need not listen for members that joined later.
+    /// Whether another initial member has confirmed that it has never seen this node. If so, this
+    /// node can bootstrap without waiting for more evidence.
     pub(crate) const fn is_expected(&self) -> bool {
         self.is_expected
     }
 
-    /// Fails with a member's id if that member joined later and has dialed this node, which shows
-    /// that the cluster already exists. The exception is when another founding member still awaits
-    /// this node's first start, because then this node is just starting late.
+    /// Decides whether this node may bootstrap. A connection from a node outside the initial member
+    /// list shows that the cluster already exists, so that node's id is returned as the error. Such
+    /// connections are ignored if an initial member has confirmed that this node is starting for
+    /// the first time.
     pub(crate) fn decide(&self) -> Result<(), NodeId> {
         self.later_member.filter(|_| !self.is_expected).map_or(Ok(()), Err)
     }

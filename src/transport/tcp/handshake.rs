@@ -31,7 +31,7 @@ pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 /// The oldest and the newest peer protocol version that this program supports.
 pub const VERSIONS: (u16, u16) = (1, PROBES_SINCE);
 
-/// The first peer protocol version with link probes. No log entry requires this version.
+/// The first peer protocol version with link probes. This version did not change the log format.
 pub const PROBES_SINCE: u16 = VERSION + 1;
 
 /// Longest frame of a handshake, in bytes.
@@ -47,7 +47,6 @@ pub struct PeerHello {
     pub magic: [u8; 8],
     /// The oldest and the newest version that the sender supports.
     pub versions: (u16, u16),
-    /// Id of the cluster.
     pub cluster: u128,
     /// The id of the sending node.
     pub from: NodeId,
@@ -57,7 +56,8 @@ pub struct PeerHello {
     pub store: u128,
     /// The number of times that the sender has started on its current store.
     pub epoch: Epoch,
-    /// A random id for each start, which distinguishes two processes with the same store and epoch.
+    /// A random id that is generated at each start. It distinguishes two processes that run on
+    /// copies of one data directory.
     pub boot: u128,
     /// The sender's control address, as `host:port`.
     pub control: String,
@@ -74,13 +74,13 @@ impl PeerHello {
         Incarnation { epoch: self.epoch, boot: self.boot }
     }
 
-    /// Whether the sender is a new node without a cluster that is requesting this cluster's id.
+    /// Whether this hello only requests the cluster id, as a new node does before it joins.
     #[must_use]
     pub const fn is_cluster_id_request(&self) -> bool {
         self.cluster == 0 && self.to.0 == 0
     }
 
-    /// Whether the sender is a new node that is about to bootstrap itself as a founding member.
+    /// Whether the sender is about to bootstrap, and is asking if its node id has been seen before.
     #[must_use]
     pub const fn is_bootstrap_check(&self) -> bool {
         self.is_cluster_id_request() && self.boot == 1
@@ -96,7 +96,7 @@ impl PeerHello {
 /// The acceptor's answer to a [`PeerHello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HelloReply {
-    /// The acceptor's checks have passed so far.
+    /// The accepting node found the hello valid, and replies with its own identity.
     Hello {
         /// The negotiated protocol version.
         version: u16,
@@ -149,14 +149,14 @@ pub enum PeerRefusal {
     Certificate,
     /// The echoed nonce is wrong, so the handshake was recorded on another connection.
     Replayed,
-    /// The other side's store id differs from the one on record.
+    /// The other side's store id has changed, so its data directory was wiped or replaced.
     Store,
     /// The other side is an old process, or runs on an older copy of its data directory.
     OldEpoch {
-        /// The newest epoch on record for the refused node.
+        /// The highest epoch (start count) that has been seen from the refused node.
         newest: Epoch,
     },
-    /// Two processes run with the same store and epoch.
+    /// Two processes are running as the same node, on copies of one data directory.
     Duplicate,
     /// The refusing side cannot save the other side's store id.
     NotRemembered,
@@ -182,9 +182,9 @@ impl PeerRefusal {
             Self::Certificate => (AlarmKind::Tls, true),
             Self::NotRemembered => (AlarmKind::Disk, false),
             Self::NotAMember | Self::Replayed | Self::Version { .. } => (AlarmKind::Identity, true),
-            Self::Cluster => return Problem::explain_refused_peer(AlarmKind::Identity, peer, text),
+            Self::Cluster => return Problem::about_peer(AlarmKind::Identity, peer, text),
             Self::NotAPeer | Self::WrongNode { .. } => {
-                return Problem::explain_refused_peer(AlarmKind::Address, peer, text);
+                return Problem::about_peer(AlarmKind::Address, peer, text);
             }
         };
         Problem { kind, about: (refused_here == is_fault_of_refused).then_some(peer), text }
@@ -193,20 +193,22 @@ impl PeerRefusal {
     /// Explains why this node refused `peer` at `address`, and what to do.
     #[must_use]
     pub fn explain_refused_peer(self, peer: NodeId, address: &str) -> String {
-        let at = format!("{peer} at {address}");
+        let peer_at_address = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => format!("{address} does not speak the peer protocol: check --peers for {peer}"),
             Self::Version { supported: (oldest, newest) } => {
                 format!(
-                    "{at} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases"
+                    "{peer_at_address} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases"
                 )
             }
             Self::Cluster => format!(
-                "{at} belongs to another cluster: check --data-dir on both nodes, and that both were \
+                "{peer_at_address} belongs to another cluster: check --data-dir on both nodes, and that both were \
                  bootstrapped with the same --cluster, members and --chaos"
             ),
             Self::WrongNode { here } => format!("{here} is at {address}, where {peer} is expected: check --peers"),
-            Self::NotAMember => format!("{at} is not a member of this cluster: check --id and --peers there"),
+            Self::NotAMember => {
+                format!("{peer_at_address} is not a member of this cluster: check --id and --peers there")
+            }
             Self::Certificate => {
                 format!("the certificate at {address} does not belong to {peer}: give each node its own certificate")
             }
@@ -214,12 +216,12 @@ impl PeerRefusal {
                 "a client at {address} replayed an old handshake of {peer}: find out what is running at that address"
             ),
             Self::Store | Self::StartedBefore => format!(
-                "{at} has a different store than before: its disk was wiped, or it is using the wrong data \
+                "{peer_at_address} has a different store than before: its disk was wiped, or it is using the wrong data \
                  directory; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
                  majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
-                "{at} is using an older copy of its data directory (a restored backup?), or an old process is \
+                "{peer_at_address} is using an older copy of its data directory (a restored backup?), or an old process is \
                  still running: it is missing its votes and entries since epoch {newest}; stop it, and start it \
                  only with its latest directory"
             ),
@@ -238,45 +240,49 @@ impl PeerRefusal {
     /// Explains why `peer` at `address` refused this node, and what to do.
     #[must_use]
     pub fn explain_refused_by_peer(self, peer: NodeId, address: &str) -> String {
-        let at = format!("{peer} at {address}");
+        let peer_at_address = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => {
                 format!(
-                    "{at} does not understand this node: check that this is its --listen address, not its --control address"
+                    "{peer_at_address} does not understand this node: check that this is its --listen address, not its --control address"
                 )
             }
             Self::Version { supported: (oldest, newest) } => format!(
-                "{at} supports peer protocol versions {oldest} to {newest}, but this node supports {} to {}: run \
+                "{peer_at_address} supports peer protocol versions {oldest} to {newest}, but this node supports {} to {}: run \
                  compatible releases",
                 VERSIONS.0, VERSIONS.1
             ),
             Self::Cluster | Self::WrongNode { .. } => self.explain_refused_peer(peer, address),
             Self::NotAMember => {
-                format!("{at} does not recognize this node as a member: check --id here and --peers there")
+                format!("{peer_at_address} does not recognize this node as a member: check --id here and --peers there")
             }
             Self::Certificate => {
-                format!("{at} does not accept the certificate of this node: give each node its own certificate")
+                format!(
+                    "{peer_at_address} does not accept the certificate of this node: give each node its own certificate"
+                )
             }
             Self::Replayed => {
                 format!(
-                    "{at} rejected this node's handshake as a replay: check what is between the two nodes on the network"
+                    "{peer_at_address} rejected this node's handshake as a replay: check what is between the two nodes on the network"
                 )
             }
             Self::Store | Self::StartedBefore => format!(
-                "{at} has a different store on record for this node: this node's disk was wiped, or --data-dir \
+                "{peer_at_address} has a different store on record for this node: this node's disk was wiped, or --data-dir \
                  is wrong; start it with its own directory, or use `member replace` (`raft-tui recover` if a \
                  majority is wiped)"
             ),
             Self::OldEpoch { newest } => format!(
-                "{at} has already seen epoch {newest} of this node, so this data directory is an older copy (a \
+                "{peer_at_address} has already seen epoch {newest} of this node, so this data directory is an older copy (a \
                  restored backup?) that is missing later votes and entries: stop this process, and start the \
                  node with its latest directory"
             ),
             Self::Duplicate => format!(
-                "{at} sees two processes with the identity of this node: stop both, remove the copied data \
+                "{peer_at_address} sees two processes with the identity of this node: stop both, remove the copied data \
                  directory, and restart one"
             ),
-            Self::NotRemembered => format!("{at} cannot save the store id of this node: check the disk there"),
+            Self::NotRemembered => {
+                format!("{peer_at_address} cannot save the store id of this node: check the disk there")
+            }
         }
     }
 }
@@ -326,13 +332,13 @@ fn seed(dialer_nonce: u128, acceptor_nonce: u128) -> u64 {
     xxh3_64(&[dialer_nonce.to_le_bytes(), acceptor_nonce.to_le_bytes()].concat())
 }
 
-fn is_address(control: &str) -> bool {
+fn is_valid_control_address(control: &str) -> bool {
     control.len() <= CONTROL_BYTES_MAX && control.is_ascii() && is_safe(control)
 }
 
 /// Checks protocol and version.
 fn check_version(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal> {
-    if theirs.magic != MAGIC || !is_address(&theirs.control) {
+    if theirs.magic != MAGIC || !is_valid_control_address(&theirs.control) {
         return Err(PeerRefusal::NotAPeer);
     }
     let supported = ours.versions;
@@ -375,9 +381,9 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     if let Err(refusal) = checked {
         writer.send(&NonceProof::Refused(refusal)).await?;
         if refusal.is_about_store() {
-            // This refusal makes the peer stop serving, so echo its nonce to prove that the refusal
-            // is not a replay. Ignore errors, because an older release may already have closed the
-            // connection.
+            // The peer stops serving when its data directory is rejected, so it needs proof that
+            // the refusal is not a replay. Echo its nonce as that proof. Ignore send errors,
+            // because an older release may already have closed the connection.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));
@@ -410,8 +416,8 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     };
     let from = theirs.from;
     let claimed = |error: HandshakeError| (error, Some(from));
-    let is_new = theirs.is_cluster_id_request();
-    let claims = if is_new { check_version(&ours, &theirs) } else { check_claims(&ours, &theirs) };
+    let is_id_request = theirs.is_cluster_id_request();
+    let claims = if is_id_request { check_version(&ours, &theirs) } else { check_claims(&ours, &theirs) };
     let version = match claims.and_then(|version| check(&theirs).map(|()| version)) {
         Ok(version) => version,
         Err(refusal) => {
@@ -420,16 +426,16 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
                 PeerRefusal::Cluster => HandshakeError::OtherCluster(theirs.cluster),
                 refusal => HandshakeError::RefusedHere(refusal),
             };
-            let is_a_claim = refusal != PeerRefusal::NotAPeer;
-            return Err((error, is_a_claim.then_some(from)));
+            let has_valid_id = refusal != PeerRefusal::NotAPeer;
+            return Err((error, has_valid_id.then_some(from)));
         }
     };
     let echo = theirs.nonce;
     let nonce = ours.nonce;
     let hello = PeerHello { to: from, ..ours };
-    let hello = if is_new { hello.into_introduction() } else { hello };
+    let hello = if is_id_request { hello.into_introduction() } else { hello };
     writer.send(&HelloReply::Hello { version, echo, hello }).await.map_err(anonymous)?;
-    if is_new {
+    if is_id_request {
         return Err((HandshakeError::Introduced, None));
     }
     let proof = reader.next::<NonceProof>().await.map_err(anonymous)?.ok_or_else(|| claimed(HandshakeError::Closed))?;

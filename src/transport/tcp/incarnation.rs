@@ -1,34 +1,34 @@
 //! Detects peers that run on a wiped, outdated or duplicated data directory.
 //!
-//! A store counts its starts ([`Epoch`](crate::raft::Epoch)), so a higher epoch means a restart,
-//! and a lower one means an old process or an old copy of the directory. A copy that is restarted
-//! often enough also reaches a higher epoch. It is still refused, because it reports a different
-//! boot id for the last epoch on record ([`NodeInfo::contradicts`]).
+//! A node's [`Epoch`](crate::raft::Epoch) counts the starts on its data directory, and each start
+//! gets a random boot id. A higher epoch means a restart, and a lower epoch means an old process or
+//! an old copy of the directory. An old copy can reach a higher epoch by restarting repeatedly, but
+//! its history of boot ids still reveals it as a copy ([`NodeInfo::contradicts`]).
 //!
-//! The same epoch with a different boot id also indicates a copy. If the previously seen process is
-//! still alive, whatever the epochs, then two processes run on copies of one directory, because a
-//! directory is locked by one process at a time. Other peers may have seen them in the opposite
-//! order, so there is no way to pick the right one. Both are refused until one is restarted.
+//! The same epoch with a different boot id also indicates a copy. So do two live processes with one
+//! identity, because only one process at a time can lock a directory. Other peers may have seen the
+//! two processes in the opposite order, so there is no way to pick the right one. Both are refused
+//! until one is restarted.
 
 use super::handshake::{MAGIC, PeerHello, PeerRefusal};
 use super::node_info::NodeInfo;
 use crate::raft::{Incarnation, NodeId};
 use crate::util::mutants::mutant;
 
-/// The store id of one peer, and the latest run (`Incarnation`) of that peer that this node has
-/// seen.
+/// What this node has recorded about a peer: the id of the peer's store, and the peer's latest
+/// start.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct KnownIncarnation {
+pub(super) struct PeerIdentity {
     store: Option<u128>,
     newest: Option<Incarnation>,
     /// A second process that was seen running with this peer's identity at the same time.
-    rival: Option<Incarnation>,
+    duplicate: Option<Incarnation>,
 }
 
-/// The result of comparing a peer's hello with the peer's last recorded run (`Incarnation`).
+/// The result of checking a peer's hello against the identity recorded for that peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Comparison {
-    /// The hello comes from the same run of the peer as the recorded one.
+    /// The peer has not restarted since its identity was recorded.
     Current,
     /// The peer has restarted since it was last recorded.
     Newer,
@@ -39,61 +39,62 @@ pub(super) enum Comparison {
     Duplicate,
 }
 
-impl KnownIncarnation {
+impl PeerIdentity {
     pub(super) const fn new(store: Option<u128>, newest: Option<Incarnation>) -> Self {
-        Self { store, newest, rival: None }
+        Self { store, newest, duplicate: None }
     }
 
-    /// Compares a verified hello with the peer's last recorded run. `is_connected` says whether
-    /// that run is still connected.
+    /// Checks an authenticated hello against the peer's recorded identity. `is_connected` says
+    /// whether the previously recorded process is still connected.
     pub(super) fn compare(&self, hello: &PeerHello, is_connected: bool) -> Comparison {
         if self.store.is_some_and(|store| mutant!("accept_wiped_node", store != hello.store, false)) {
             return Comparison::Refused(PeerRefusal::Store);
         }
         let Some(newest) = self.newest else { return Comparison::Newer };
-        let older = Comparison::Refused(PeerRefusal::OldEpoch { newest: newest.epoch });
-        let is_rival = self.rival.is_some_and(|rival| rival == hello.incarnation());
-        if is_rival || (self.rival.is_some() && hello.epoch == newest.epoch) {
+        let outdated = Comparison::Refused(PeerRefusal::OldEpoch { newest: newest.epoch });
+        let is_duplicate = self.duplicate.is_some_and(|duplicate| duplicate == hello.incarnation());
+        if is_duplicate || (self.duplicate.is_some() && hello.epoch == newest.epoch) {
             Comparison::Refused(PeerRefusal::Duplicate)
         } else if hello.epoch < newest.epoch {
-            older
+            outdated
         } else if hello.epoch > newest.epoch {
             let is_copy = mutant!("accept_old_data_dir", NodeInfo::decode(&hello.more).contradicts(newest), false);
-            if is_copy { older } else { Comparison::Newer }
+            if is_copy { outdated } else { Comparison::Newer }
         } else if hello.boot == newest.boot {
             Comparison::Current
         } else if is_connected {
             Comparison::Duplicate
         } else {
-            older
+            outdated
         }
     }
 
-    /// Records the incarnation of `hello` as the current one.
+    /// Records the sender of `hello` as the peer's current process.
     pub(super) const fn replace(&mut self, hello: &PeerHello) {
         *self = Self::new(Some(hello.store), Some(hello.incarnation()));
     }
 
     /// Records that the sender of `hello` is a second process running with this peer's identity.
-    pub(super) const fn note_rival(&mut self, hello: &PeerHello) {
-        self.rival = Some(hello.incarnation());
+    pub(super) const fn record_duplicate(&mut self, hello: &PeerHello) {
+        self.duplicate = Some(hello.incarnation());
     }
 
-    /// Returns the peer's store id and newest incarnation, if the peer has been seen.
-    pub(super) fn known(&self) -> Option<(u128, Option<Incarnation>)> {
+    /// Returns the peer's store id and latest start, or `None` if the peer has never connected.
+    pub(super) fn recorded(&self) -> Option<(u128, Option<Incarnation>)> {
         Some((self.store?, self.newest))
     }
 
     /// Whether two processes run on copies of the peer's data directory.
     pub(super) const fn is_duplicated(&self) -> bool {
-        self.rival.is_some()
+        self.duplicate.is_some()
     }
 }
 
-/// One node's record of a peer's store. The simulator uses this because it has no real connections.
+/// Lets the simulator run the handshake's check for wiped or outdated data directories, without a
+/// real connection.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
-pub struct PeerStoreRecord(KnownIncarnation);
+pub struct PeerStoreRecord(PeerIdentity);
 
 impl PeerStoreRecord {
     /// Checks a connecting node's store id and its recent runs. The last item of `incarnations` is
@@ -124,7 +125,7 @@ impl PeerStoreRecord {
         }
     }
 
-    /// Returns the newest incarnation of the peer that has been seen.
+    /// Returns the latest start of the peer that this node has seen.
     #[must_use]
     pub const fn newest(&self) -> Option<Incarnation> {
         self.0.newest

@@ -108,11 +108,11 @@ async fn exchange(
     answer.await
 }
 
-/// How long to listen for existing members. Every running member redials an unreachable peer within
-/// this time.
+/// How long a node waits for connections from an existing cluster before it bootstraps a new one.
+/// Every running member redials an unreachable peer within this time.
 pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
-/// Whether a member has previously seen a node that is about to bootstrap.
+/// A member's reply when a node asks, before bootstrapping, whether the member has seen it before.
 pub enum BootstrapReply {
     New { cluster: u128 },
     Remembered,

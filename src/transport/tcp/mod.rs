@@ -10,7 +10,6 @@
 mod acceptor;
 mod dialer;
 mod directory;
-mod exclusion;
 pub(crate) mod first_start;
 pub mod handshake;
 mod incarnation;
@@ -19,7 +18,7 @@ pub mod node_info;
 mod peer;
 pub(crate) mod refusals;
 mod roster;
-mod route;
+mod send_queue;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -45,20 +44,20 @@ use crate::raft::{Configuration, Envelope, Epoch, Incarnation, MessageKind, Node
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
-use exclusion::Exclusion;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use node_info::{MemberIds, NodeInfo};
-use peer::{Peer, count};
+use peer::{Peer, increment};
+use refusals::Exclusion;
 use roster::Roster;
 
 pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
 pub(crate) use directory::Directory;
 pub use incarnation::PeerStoreRecord;
-pub use peer::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
+pub use send_queue::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
 
 /// The capacity of the node's inbox, in messages.
-const LINK_CAPACITY: usize = 4_096;
+const INBOX_CAPACITY: usize = 4_096;
 /// The maximum number of alarms about non-members. It is limited because any client can make up
 /// node ids.
 const NON_MEMBERS_MAX: usize = 4;
@@ -69,9 +68,8 @@ const NON_MEMBER_ALARM_TTL: Duration = Duration::from_secs(100);
 #[derive(Clone)]
 pub struct TcpSpec {
     pub net: Arc<dyn Net>,
-    /// The clock that delays are measured by.
+    /// The clock that times injected message delays.
     pub clock: ClusterClock,
-    /// Id of the cluster.
     pub cluster: u128,
     pub node: NodeId,
     /// `host:port` to listen on; port 0 takes any free one.
@@ -81,10 +79,10 @@ pub struct TcpSpec {
     pub peers: BTreeMap<NodeId, String>,
     /// The members' addresses from the previous run. Addresses that peers report take precedence.
     pub previous_addresses: BTreeMap<NodeId, String>,
-    /// Addresses of members whose ids are not known.
+    /// The addresses from `--join`. The node id behind each address is not known yet.
     pub seeds: Vec<String>,
-    /// This node's control address. If its host is a wildcard, peers substitute the host that they
-    /// see this node at.
+    /// This node's control address. Peers replace a wildcard host, such as `0.0.0.0`, with this
+    /// node's actual host.
     pub control: String,
     /// The random seed for injected faults and reconnection jitter.
     pub seed: u64,
@@ -110,27 +108,29 @@ pub struct KnownPeer {
     pub store: u128,
     /// The peer's control address.
     pub control: String,
-    /// The newest incarnation of the peer that this node has seen, if known.
+    /// The latest start of the peer that this node has seen, if any.
     pub incarnation: Option<Incarnation>,
 }
 
 /// A record of the peers' store identities that survives restarts.
 pub trait KnownPeers: Send + Sync + 'static {
-    /// Records a peer durably, unless a different store is on record for its id. May block on disk.
+    /// Saves a peer's identity durably. Fails if the peer was saved earlier with a different store
+    /// id. May block on disk.
     fn remember(&self, peer: &KnownPeer) -> Result<(), KnownPeerError>;
 
     /// Returns all recorded peers, ordered by id.
     fn list(&self) -> Vec<KnownPeer>;
 
-    /// Returns the most recent incarnations of this node's own store, oldest first.
+    /// Returns the most recent starts of this node on its current data directory, oldest first.
     fn incarnations(&self) -> Vec<Incarnation>;
 
-    /// Returns the saved set of peers that refuse this node's store.
+    /// Returns the saved set of peers that have rejected this node's data directory.
     fn refused_by(&self) -> BTreeSet<NodeId> {
         BTreeSet::new()
     }
 
-    /// Durably saves the set of peers that refuse this node's store. May block on disk.
+    /// Durably saves the set of peers that have rejected this node's data directory. May block on
+    /// disk.
     fn store_refused_by(&self, _peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
         Ok(())
     }
@@ -139,7 +139,7 @@ pub trait KnownPeers: Send + Sync + 'static {
 /// A failure to record a peer's identity.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KnownPeerError {
-    /// A different store is on record for the peer.
+    /// The peer was recorded earlier with a different store id.
     #[error("a different store is on record")]
     OtherStore {
         /// The store id on record.
@@ -202,22 +202,22 @@ pub struct ListenerView {
     pub malformed: u64,
 }
 
-/// The run of this node that is currently attached to the transport.
-struct Local {
+/// The identity and inbox of the local node. They are replaced each time that the node restarts.
+struct LocalNode {
     incarnation: Incarnation,
     store: u128,
-    about: NodeInfo,
+    info: NodeInfo,
     inbox: mpsc::Sender<Envelope>,
 }
 
-impl Local {
+impl LocalNode {
     fn hello(&self, shared: &Shared, to: NodeId) -> PeerHello {
         let listens = shared.address.to_string();
-        let mut about = self.about.with_membership(shared.roster.claim(&listens));
-        about.listens = Some(listens);
-        about.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
+        let mut info = self.info.with_membership(shared.roster.own_membership(&listens));
+        info.listens = Some(listens);
+        info.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
         if let Some((reason, is_violation)) = shared.halt.get() {
-            *(if *is_violation { &mut about.violation } else { &mut about.halted }) = Some(reason.clone());
+            *(if *is_violation { &mut info.violation } else { &mut info.halted }) = Some(reason.clone());
         }
         PeerHello {
             magic: MAGIC,
@@ -230,7 +230,7 @@ impl Local {
             boot: self.incarnation.boot,
             control: shared.spec.control.clone(),
             nonce: random::id(),
-            more: about.encode(),
+            more: info.encode(),
         }
     }
 }
@@ -240,7 +240,7 @@ struct Shared {
     listener: tokio::sync::Mutex<Box<dyn Listener>>,
     address: SocketAddr,
     roster: Arc<Roster>,
-    line: DelayLine<Arc<Roster>>,
+    delay_line: DelayLine<Arc<Roster>>,
     handshakes: Arc<PendingHandshakes>,
     exclusion: Exclusion,
     /// The newest configuration that is known to be committed.
@@ -252,8 +252,8 @@ struct Shared {
     oldest_version: AtomicU16,
     /// The id, alarm text and time of recent connection attempts by non-members, oldest first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
-    /// The run of this node that is currently attached to the transport, if any.
-    local: Mutex<Option<Arc<Local>>>,
+    /// The local node, or `None` while it is detached from the transport.
+    local: Mutex<Option<Arc<LocalNode>>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -263,15 +263,15 @@ impl Shared {
         NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
     }
 
-    /// Whether `sender` may send this message. `sender` must be the currently attached run of this
-    /// node, and must not be excluded from the cluster. The message must be addressed to a peer,
-    /// and carry this node's id and epoch.
+    /// Whether an outgoing message may be sent. It must be addressed to a peer, and carry this
+    /// node's id and current epoch. Nothing is sent after `sender` was detached, or while this node
+    /// is excluded from the cluster.
     fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
         let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
         let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
         let is_ours = (envelope.from, envelope.epoch) == (self.spec.node, sender.epoch);
         if !is_ours {
-            count(&peer.counts.unfit, 1);
+            increment(&peer.counts.unfit, 1);
         }
         is_ours && !self.exclusion.is_active()
     }
@@ -282,13 +282,13 @@ impl Shared {
         let (peer, is_new) = self.roster.get_or_add_guest(hello.from);
         if is_new {
             tracing::info!("accepted {} at {host}, which is not in this node's configuration yet", peer.id);
-            self.dial(&peer);
+            self.spawn_dialer(&peer);
         }
         peer
     }
 
     /// Spawns the task that maintains the connection to a peer, if this node is attached.
-    fn dial(self: &Arc<Self>, peer: &Arc<Peer>) {
+    fn spawn_dialer(self: &Arc<Self>, peer: &Arc<Peer>) {
         if let Some(local) = &*lock(&self.local) {
             let dialer = dialer::run(Arc::clone(self), Arc::clone(local), Arc::clone(peer));
             peer.set_dialer(lock(&self.tasks).spawn(dialer));
@@ -297,15 +297,15 @@ impl Shared {
 
     /// Checks a verified hello from `host` against the identity on record, and updates the record.
     async fn identify(self: &Arc<Self>, peer: &Peer, hello: &PeerHello, host: &str) -> Result<(), PeerRefusal> {
-        let _guard = peer.identifying.lock().await;
+        let _guard = peer.identity_lock.lock().await;
         let is_new = peer.compare(hello)?;
-        if is_new && peer.is_still_alive().await {
-            return Err(peer.refuse_both(hello));
+        if is_new && peer.is_old_process_alive().await {
+            return Err(peer.refuse_duplicate(hello));
         }
         // A peer's control address does not change until the peer restarts. Reuse the known address
         // to avoid rewriting the record on disk.
-        let known = if is_new { None } else { peer.control() };
-        let control = known.unwrap_or_else(|| resolve_wildcard(&hello.control, host));
+        let previous = if is_new { None } else { peer.control() };
+        let control = previous.unwrap_or_else(|| resolve_wildcard(&hello.control, host));
         // Only members are saved, so that made-up node ids cannot fill the disk.
         if self.roster.is_member(peer.id) {
             let store = hello.store;
@@ -313,24 +313,24 @@ impl Shared {
             self.remember(KnownPeer { node: peer.id, store, control: control.clone(), incarnation }).await?;
         }
         if is_new {
-            peer.replace(hello);
+            peer.record_restart(hello);
         }
         peer.set_control(control);
-        let about = NodeInfo::decode(&hello.more);
-        let claimed = about.membership.iter().map(|membership| &membership.address).chain(&about.listens);
+        let info = NodeInfo::decode(&hello.more);
+        let claimed = info.membership.iter().map(|membership| &membership.address).chain(&info.listens);
         self.roster.record_announced(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());
-        peer.set_info(about);
+        peer.set_info(info);
         Ok(())
     }
 
     /// Records that a verified peer has refused this node.
-    async fn refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
+    async fn on_refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
         let configuration = self.roster.configuration();
         self.exclusion.update(|refusals| refusals.refused(peer, refusal, &configuration)).await;
     }
 
     /// Records that a peer has completed a handshake with this node.
-    async fn accepted_by(&self, hello: &PeerHello) {
+    async fn on_accepted_by(&self, hello: &PeerHello) {
         let committed = NodeInfo::decode(&hello.more).committed_members;
         let configuration = self.roster.configuration();
         self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &configuration)).await;
@@ -338,7 +338,7 @@ impl Shared {
 
     /// Records a probe from a peer, unless a local fault rule cuts the link.
     fn receive_probe(&self, peer: &Peer, probe: Probe) {
-        let is_cut = self.line.lock().rules().is_cut(peer.id, self.spec.node);
+        let is_cut = self.delay_line.lock().rules().is_cut(peer.id, self.spec.node);
         if !is_cut {
             let now = ClockReading { now_us: self.spec.clock.now_us(), clock_us: self.roster.clock_us() };
             peer.prober().receive(probe, now);
@@ -361,7 +361,7 @@ impl Shared {
     }
 
     /// Records why an incoming handshake failed. `claimed` is the node id that the dialer claimed.
-    fn note_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, from: SocketAddr) {
+    fn record_failed_handshake(&self, error: &HandshakeError, claimed: Option<NodeId>, from: SocketAddr) {
         let remote = from.to_string();
         if matches!(error, HandshakeError::Introduced) {
             return tracing::info!("sent the cluster id to a new node at {remote}");
@@ -374,7 +374,7 @@ impl Shared {
             (Some(node), HandshakeError::RefusedHere(refusal)) => (node, true, refusal),
             (Some(node), HandshakeError::RefusedThere(refusal)) => (node, false, refusal),
             _ => {
-                count(&self.malformed, 1);
+                increment(&self.malformed, 1);
                 tracing::debug!("a connection from {remote}: {error}");
                 return;
             }
@@ -390,11 +390,12 @@ impl Shared {
         tracing::debug!("{reason}");
         if let Some(peer) = self.roster.get(node) {
             if !refused_here && refusal.is_about_store() && !self.exclusion.is_active() {
-                // Dial the peer to confirm the refusal. Older releases only prove that a refusal is
-                // not a replay on connections that they accept.
+                // The peer rejected this node's data directory, but the rejection could be a
+                // replay. Dial the peer to confirm it, because older releases authenticate a
+                // rejection only when they are dialed.
                 peer.dial_now.notify_one();
             }
-            peer.note_refused(
+            peer.record_refusal(
                 (from.ip(), refused_here, std::mem::discriminant(refusal)),
                 refusal.problem(node, refused_here, reason),
             );
@@ -464,7 +465,7 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
     let faults = Faults::new(spec.seed, spec.rules.clone());
     let shared = Arc::new(Shared {
         listener: tokio::sync::Mutex::new(listener),
-        line: DelayLine::new(spec.clock.clone(), QUEUE_MESSAGES_MAX, faults, Arc::clone(&roster)),
+        delay_line: DelayLine::new(spec.clock.clone(), QUEUE_MESSAGES_MAX, faults, Arc::clone(&roster)),
         address,
         roster,
         handshakes: Arc::new(PendingHandshakes::new(HANDSHAKE_LIMITS)),
@@ -499,16 +500,16 @@ impl Peers {
         self.require_version(configuration.version());
         let roster::Changes { added, removed, promoted } = shared.roster.apply_configuration(configuration);
         for peer in &added {
-            shared.dial(peer);
+            shared.spawn_dialer(peer);
         }
         for peer in &removed {
             peer.close();
         }
-        for known in promoted.iter().filter_map(|peer| peer.known()) {
+        for record in promoted.iter().filter_map(|peer| peer.to_record()) {
             let shared = Arc::clone(shared);
             // Errors can be ignored: a peer with a mismatched store id is refused at its next
             // handshake.
-            tokio::spawn(async move { shared.remember(known).await });
+            tokio::spawn(async move { shared.remember(record).await });
         }
     }
 
@@ -547,37 +548,37 @@ impl Peers {
             .collect()
     }
 
-    /// Attaches a new run of this node to the network, detaching the previous run. The epoch must
-    /// be higher than before, or peers would see two processes with one identity. Must be called
-    /// within a tokio runtime.
+    /// Connects the node to the network after a start or restart, closing any earlier connections.
+    /// `epoch` (the start count) must be higher than before, or peers would see two processes with
+    /// one identity. Must be called within a tokio runtime.
     pub fn attach(&self, epoch: Epoch, store: u128) -> Link {
         self.detach();
         let shared = self.shared();
-        let (inbox, incoming) = mpsc::channel(LINK_CAPACITY);
-        // If the store keeps no history of runs, identify this run by a random boot id.
+        let (inbox, incoming) = mpsc::channel(INBOX_CAPACITY);
+        // If the store has not recorded this start, generate a random boot id to identify it.
         let mut incarnations = shared.spec.known.incarnations();
         if incarnations.last().is_none_or(|last| last.epoch != epoch) {
             incarnations.push(Incarnation { epoch, boot: random::id() });
         }
         let incarnation = incarnations[incarnations.len() - 1];
-        let about = shared.node_info(&incarnations);
-        let local = Arc::new(Local { incarnation, store, about, inbox });
+        let info = shared.node_info(&incarnations);
+        let local = Arc::new(LocalNode { incarnation, store, info, inbox });
         let mut tasks = lock(&shared.tasks);
         tasks.spawn({
             let shared = Arc::clone(shared);
-            async move { shared.line.run().await }
+            async move { shared.delay_line.run().await }
         });
         tasks.spawn(acceptor::run(Arc::clone(shared), Arc::clone(&local)));
         drop(tasks);
         *lock(&shared.local) = Some(local);
         for peer in shared.roster.all() {
-            shared.dial(&peer);
+            shared.spawn_dialer(&peer);
         }
         let is_excluded = Arc::clone(&shared.exclusion.flag);
         let shared = Arc::downgrade(shared);
         let outgoing = Box::new(move |envelope| {
             if let Some(shared) = shared.upgrade().filter(|shared| shared.may_send(incarnation, &envelope)) {
-                shared.line.send(envelope);
+                shared.delay_line.send(envelope);
             }
         });
         Link { outgoing, incoming, is_excluded }
@@ -604,7 +605,7 @@ impl Peers {
         let shared = self.shared();
         *lock(&shared.local) = None;
         *lock(&shared.tasks) = JoinSet::new();
-        shared.line.lock().discard(|_| true);
+        shared.delay_line.lock().discard(|_| true);
         for peer in shared.roster.all() {
             peer.clear();
         }
@@ -613,19 +614,19 @@ impl Peers {
     /// Returns the current fault rules.
     #[must_use]
     pub fn rules(&self) -> Rules {
-        self.shared().line.lock().rules().clone()
+        self.shared().delay_line.lock().rules().clone()
     }
 
     /// Replaces the fault rules, for messages that are sent or received from now on.
     pub fn set_rules(&self, rules: Rules) {
-        self.shared().line.lock().set_rules(rules);
+        self.shared().delay_line.lock().set_rules(rules);
     }
 
     /// Returns and resets the counts of messages dropped by local fault rules, by sender, receiver
     /// and kind.
     #[must_use]
     pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
-        self.shared().line.lock().take_drops()
+        self.shared().delay_line.lock().take_drops()
     }
 
     /// Returns the link measurements for each peer that supports probes.
@@ -634,7 +635,7 @@ impl Peers {
         let now_us = self.shared().spec.clock.now_us();
         let peers = self.shared().roster.all();
         let probed = peers.iter().filter(|peer| peer.supports_probes());
-        probed.filter_map(|peer| peer.prober().view(peer.id, now_us)).collect()
+        probed.filter_map(|peer| peer.prober().measurements(peer.id, now_us)).collect()
     }
 
     /// Returns the state of all peers, ordered by id.
@@ -642,7 +643,7 @@ impl Peers {
     pub fn view(&self) -> Vec<PeerView> {
         let shared = self.shared();
         let mut views: BTreeMap<_, _> = shared.roster.all().iter().map(|peer| (peer.id, peer.view())).collect();
-        for (from, to, counts) in shared.line.lock().totals() {
+        for (from, to, counts) in shared.delay_line.lock().totals() {
             let peer = if from == shared.spec.node { to } else { from };
             if let Some(view) = views.get_mut(&peer) {
                 view.dropped.by_rule += counts.dropped_by_rule;
@@ -681,12 +682,12 @@ impl Peers {
     pub fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
         let ours = shared.node_info(&[]);
-        // Raise no alarms for a removed member, although it stays in the peer list for a while.
+        // Removed members stay in the peer list for a while, but must not raise alarms.
         let is_current = |peer: &&Arc<Peer>| !shared.roster.has_removed(peer.id);
         let mut alarms: Vec<_> =
             shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
-        let recent = non_members.iter().filter(|(.., at)| at.elapsed() < NON_MEMBER_ALARM_TTL);
+        let recent = non_members.iter().filter(|(.., raised_at)| raised_at.elapsed() < NON_MEMBER_ALARM_TTL);
         // An intruder can claim any member's id, so attribute the alarm to this node rather than to
         // that member.
         alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));

@@ -30,8 +30,8 @@ const HALTED_BYTES_MAX: usize = 240;
 /// The maximum encoded size in bytes, chosen so that the longest hello still fits in its frame.
 const BYTES_MAX: usize = 560;
 
-/// A compact `Incarnation`: the epoch and the low 32 bits of the boot id, which are enough to tell
-/// two runs apart.
+/// Identifies one start of a node in few bytes: the start count, and the low 32 bits of the random
+/// boot id. That is enough to tell two starts apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ShortIncarnation(Epoch, u32);
 
@@ -76,7 +76,7 @@ pub struct NodeInfo {
     pub settings: Vec<(String, String)>,
     /// The node's raft-tui version.
     pub program: String,
-    /// `None` if the node does not consider itself a member, or its version does not send this.
+    /// The node's claim to membership. It is `None` for non-members, and for older releases.
     pub membership: Option<Membership>,
     /// The address that the node's peer port is bound to, which may differ from the one in
     /// `membership`.
@@ -107,19 +107,20 @@ impl NodeInfo {
         Self { membership, ..self.clone() }
     }
 
-    /// Whether the sender's history has a different boot id for the epoch of `incarnation`. If so,
-    /// the sender and `incarnation` ran on different copies of one data directory.
+    /// Whether the sender's history of starts conflicts with `incarnation`, a start that was seen
+    /// earlier. A conflict (same epoch, different boot id) means that the data directory was
+    /// copied.
     #[must_use]
     pub fn contradicts(&self, incarnation: Incarnation) -> bool {
-        let known = ShortIncarnation::of(incarnation);
-        self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == known.0 && *boot != known.1)
+        let recorded = ShortIncarnation::of(incarnation);
+        self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == recorded.0 && *boot != recorded.1)
     }
 
-    /// Returns a warning for each setting that differs between `self`, received from `peer`, and
-    /// `ours`.
+    /// Compares the settings received from `peer` with `ours`, and returns a warning for each
+    /// difference.
     pub(super) fn settings_that_differ(&self, ours: &Self, peer: NodeId) -> Vec<String> {
         let differs = |(name, theirs): &(String, String)| {
-            let (_, ours) = ours.settings.iter().find(|(known, ours)| known == name && ours != theirs)?;
+            let (_, ours) = ours.settings.iter().find(|(recorded, ours)| recorded == name && ours != theirs)?;
             let name = sanitize_str(name);
             let theirs = sanitize_str(theirs);
             Some(format!("{peer} runs with {name} {theirs}, this node with {ours}: use the same value on all nodes"))
@@ -146,9 +147,9 @@ impl NodeInfo {
             (LISTENS, self.listens.as_ref().map(codec::encode)),
             (COMMITTED_MEMBERS, self.committed_members.as_ref().map(codec::encode)),
         ];
-        for (number, part) in all {
+        for (tag, part) in all {
             let Some(Ok(part)) = part else { continue };
-            parts.push((number, part));
+            parts.push((tag, part));
             match codec::encode(&parts) {
                 Ok(more) if more.len() <= BYTES_MAX => bytes = more,
                 Ok(_) | Err(_) => {
@@ -163,21 +164,21 @@ impl NodeInfo {
     #[must_use]
     pub fn decode(more: &[u8]) -> Self {
         let parts: Vec<(u8, Vec<u8>)> = codec::decode(more).unwrap_or_default();
-        let mut about = Self::default();
-        for (number, part) in parts {
-            match number {
-                INCARNATIONS => about.incarnations = codec::decode(&part).unwrap_or_default(),
-                SETTINGS => about.settings = codec::decode(&part).unwrap_or_default(),
-                PROGRAM => about.program = codec::decode(&part).unwrap_or_default(),
-                MEMBERSHIP => about.membership = codec::decode(&part).unwrap_or_default(),
-                LISTENS => about.listens = codec::decode(&part).ok(),
-                VIOLATION => about.violation = codec::decode(&part).ok(),
-                HALTED => about.halted = codec::decode(&part).ok(),
-                COMMITTED_MEMBERS => about.committed_members = codec::decode(&part).ok(),
+        let mut info = Self::default();
+        for (tag, part) in parts {
+            match tag {
+                INCARNATIONS => info.incarnations = codec::decode(&part).unwrap_or_default(),
+                SETTINGS => info.settings = codec::decode(&part).unwrap_or_default(),
+                PROGRAM => info.program = codec::decode(&part).unwrap_or_default(),
+                MEMBERSHIP => info.membership = codec::decode(&part).unwrap_or_default(),
+                LISTENS => info.listens = codec::decode(&part).ok(),
+                VIOLATION => info.violation = codec::decode(&part).ok(),
+                HALTED => info.halted = codec::decode(&part).ok(),
+                COMMITTED_MEMBERS => info.committed_members = codec::decode(&part).ok(),
                 _ => {}
             }
         }
-        about
+        info
     }
 }
 
@@ -195,34 +196,34 @@ mod tests {
     fn node_info_round_trips_and_skips_unknown_parts() {
         let settings = vec![("--pace".to_owned(), "real".to_owned())];
         let membership = Some(Membership { index: Index(7), address: "127.0.0.1:7101".to_owned() });
-        let about = NodeInfo::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
-        let about = NodeInfo {
+        let info = NodeInfo::new(&[incarnation(1, 10), incarnation(2, 20)], settings, "0.1.0".to_owned());
+        let info = NodeInfo {
             listens: Some("[::]:1".to_owned()),
             violation: Some("why".to_owned()),
-            ..about.with_membership(membership)
+            ..info.with_membership(membership)
         };
-        assert_eq!(NodeInfo::decode(&about.encode()), about);
-        let mut parts: Vec<(u8, Vec<u8>)> = codec::decode(&about.encode()).unwrap();
+        assert_eq!(NodeInfo::decode(&info.encode()), info);
+        let mut parts: Vec<(u8, Vec<u8>)> = codec::decode(&info.encode()).unwrap();
         parts.insert(0, (200, vec![1, 2, 3]));
-        assert_eq!(NodeInfo::decode(&codec::encode(&parts).unwrap()), about);
+        assert_eq!(NodeInfo::decode(&codec::encode(&parts).unwrap()), info);
         assert_eq!(NodeInfo::decode(b"later"), NodeInfo::default());
         assert_eq!(NodeInfo::decode(b""), NodeInfo::default());
     }
 
     #[test]
     fn node_info_detects_different_boot_id_in_same_epoch() {
-        let about = NodeInfo::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
-        assert!(about.contradicts(incarnation(1, 11)) && !about.contradicts(incarnation(1, 10)));
-        assert!(!about.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");
+        let info = NodeInfo::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
+        assert!(info.contradicts(incarnation(1, 11)) && !info.contradicts(incarnation(1, 10)));
+        assert!(!info.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");
     }
 
     #[test]
     fn node_info_encoding_omits_oversized_parts() {
         let incarnations: Vec<_> = (0..32).map(|epoch| incarnation(u64::MAX - epoch, u128::MAX)).collect();
-        let about = NodeInfo::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
-        let encoded = about.encode();
+        let info = NodeInfo::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
+        let encoded = info.encode();
         assert!(encoded.len() <= BYTES_MAX);
         let read = NodeInfo::decode(&encoded);
-        assert_eq!((read.incarnations, read.settings.len(), read.program), (about.incarnations, 0, about.program));
+        assert_eq!((read.incarnations, read.settings.len(), read.program), (info.incarnations, 0, info.program));
     }
 }

@@ -1,7 +1,6 @@
 //! The state that a node keeps for one peer: its send queue, connections, errors and counters.
 //!
-//! The queue is bounded in both messages and bytes, and drops what does not fit. A connection that
-//! has been replaced delivers no further messages.
+//! When a peer reconnects, its previous connection delivers no further messages.
 
 use std::collections::VecDeque;
 use std::mem::Discriminant;
@@ -14,52 +13,36 @@ use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
+use super::directory::{ConfiguredAddress, Route};
 use super::handshake::{PROBES_SINCE, PeerHello, PeerRefusal};
-use super::incarnation::{Comparison, KnownIncarnation};
+use super::incarnation::{Comparison, PeerIdentity};
 use super::node_info::NodeInfo;
-use super::route::{Configured, Route};
+use super::send_queue::SendQueue;
 use super::{KnownPeer, PeerView};
-use crate::raft::{Envelope, NodeId};
+use crate::raft::NodeId;
 use crate::transport::Dropped;
 use crate::transport::alarm::{AlarmKind, Problem};
-use crate::transport::delay_line::Undelivered;
-use crate::transport::probes::{Probe, Prober};
+use crate::transport::probes::Prober;
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
-/// The maximum number of messages queued for one peer.
-pub const QUEUE_MESSAGES_MAX: usize = 4_096;
-/// The approximate maximum size of the messages queued for one peer.
-pub const QUEUE_BYTES_MAX: u64 = 32 << 20;
-/// The maximum number of probes queued for one peer.
-const PROBES_MAX: usize = 64;
-/// Messages that wait longer than this for a connection are dropped, since Raft has sent newer ones
-/// by then.
-const STALE_AFTER: Duration = Duration::from_secs(2);
-
-/// How long the alarm about a refused connection lasts. A peer that is still refused retries three
-/// times within this period.
+/// How long the alarm about a refused connection lasts. A refused peer retries three times within
+/// this period, so the alarm stays active until the cause is fixed.
 const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
-/// An alarm is raised after this many failed dials (about three seconds) to a peer whose own
-/// connection to this node works.
+/// If a peer can reach this node but cannot be dialed, an alarm is raised after this many failed
+/// attempts (about three seconds).
 const ONE_WAY_DIALS: u32 = 5;
 /// The maximum number of refused-connection alarms per peer. It is limited because any client can
 /// cause such alarms.
 const REFUSED_MAX: usize = 4;
 
-/// When a peer appears to have restarted, how long to wait for data that shows that its old process
-/// is still alive. A live process pings every second.
+/// After a peer appears to restart, this node listens this long for data from the peer's old
+/// process. A process that is still alive sends a ping every second.
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
 /// How long data from a process may keep arriving after that process has exited.
 const LATE_DATA_GRACE: Duration = Duration::from_millis(300);
 /// How long nodes may run different versions without an alarm, to allow for a rolling upgrade.
 const MIXED_VERSIONS_GRACE: Duration = Duration::from_hours(24);
-
-#[derive(Debug, Default)]
-struct Queue {
-    waiting: VecDeque<(Instant, Envelope)>,
-    bytes: u64,
-}
 
 /// Per-peer counters, in addition to those kept by the `DelayLine`.
 #[derive(Debug, Default)]
@@ -73,7 +56,7 @@ pub(super) struct PeerCounts {
     pub(super) received: AtomicU64,
 }
 
-pub(super) fn count(counter: &AtomicU64, amount: u64) {
+pub(super) fn increment(counter: &AtomicU64, amount: u64) {
     counter.fetch_add(amount, Relaxed);
 }
 
@@ -97,14 +80,14 @@ impl DialError {
 #[derive(Debug, Default)]
 struct Errors {
     /// The error of the last attempt to dial the peer.
-    dialing: Option<DialError>,
+    last_dial: Option<DialError>,
     /// Set if the configured address failed but a fallback address worked. Holds the configured
     /// address and an optional alarm text.
-    bypassed: Option<(Configured, Option<String>)>,
+    bypassed: Option<(ConfiguredAddress, Option<String>)>,
     /// The number of consecutive failed dials while the peer was connected to this node.
-    one_way: u32,
+    one_way_failures: u32,
     /// The most recent refused incoming handshake for each `RefusalKey`, oldest first.
-    accepting: VecDeque<(RefusalKey, Problem, Instant)>,
+    refused_inbound: VecDeque<(RefusalKey, Problem, Instant)>,
 }
 
 /// The key that groups similar refusals: the source address, whether this node refused, and the
@@ -123,8 +106,7 @@ pub(super) struct Peer {
     /// The last negotiated protocol version, or 0 before the first handshake.
     version: AtomicU16,
     pub(super) counts: PeerCounts,
-    /// Notified when a message or probe is queued for the peer.
-    pub(super) queued: Notify,
+    pub(super) send_queue: SendQueue,
     /// Notified to skip the reconnection delay, for example when the peer has connected to this
     /// node.
     pub(super) dial_now: Notify,
@@ -134,27 +116,24 @@ pub(super) struct Peer {
     /// messages.
     pub(super) inbound: watch::Sender<u64>,
     /// The number of open connections to the peer.
-    outbound: AtomicUsize,
+    outbound_count: AtomicUsize,
     /// The sequence number of the open connection from the peer, or 0 if there is none.
-    inbound_open: AtomicU64,
-    queue: Mutex<Queue>,
-    /// The probes waiting to be sent. When the queue is full, the oldest is dropped.
-    probes: Mutex<VecDeque<Probe>>,
+    open_inbound_id: AtomicU64,
     prober: Mutex<Prober>,
-    /// The next message to send with injected corruption.
-    damaged: Mutex<Option<Envelope>>,
     /// Held while a hello is compared with the peer's recorded identity and the record is updated.
-    pub(super) identifying: tokio::sync::Mutex<()>,
-    incarnation: Mutex<KnownIncarnation>,
-    about: Mutex<Option<(NodeInfo, Instant)>>,
+    pub(super) identity_lock: tokio::sync::Mutex<()>,
+    incarnation: Mutex<PeerIdentity>,
+    info: Mutex<Option<(NodeInfo, Instant)>>,
     errors: Mutex<Errors>,
     control: Mutex<Option<String>>,
 }
 
 impl Peer {
-    pub(super) fn new(id: NodeId, route: Route, known: Option<KnownPeer>) -> Self {
-        let incarnation =
-            KnownIncarnation::new(known.as_ref().map(|known| known.store), known.as_ref().and_then(|k| k.incarnation));
+    pub(super) fn new(id: NodeId, route: Route, record: Option<KnownPeer>) -> Self {
+        let incarnation = PeerIdentity::new(
+            record.as_ref().map(|record| record.store),
+            record.as_ref().and_then(|record| record.incarnation),
+        );
         Self {
             id,
             route: watch::Sender::new(route),
@@ -162,21 +141,18 @@ impl Peer {
             dialer: Mutex::default(),
             version: AtomicU16::new(0),
             counts: PeerCounts::default(),
-            queued: Notify::new(),
+            send_queue: SendQueue::default(),
             dial_now: Notify::new(),
             restarts: watch::Sender::new(0),
             inbound: watch::Sender::new(0),
-            outbound: AtomicUsize::new(0),
-            inbound_open: AtomicU64::new(0),
-            queue: Mutex::default(),
-            probes: Mutex::default(),
+            outbound_count: AtomicUsize::new(0),
+            open_inbound_id: AtomicU64::new(0),
             prober: Mutex::default(),
-            damaged: Mutex::default(),
-            identifying: tokio::sync::Mutex::default(),
+            identity_lock: tokio::sync::Mutex::default(),
             incarnation: Mutex::new(incarnation),
-            about: Mutex::default(),
+            info: Mutex::default(),
             errors: Mutex::default(),
-            control: Mutex::new(known.map(|known| known.control)),
+            control: Mutex::new(record.map(|record| record.control)),
         }
     }
 
@@ -199,7 +175,7 @@ impl Peer {
     pub(super) fn set_route(&self, route: Route) {
         lock(&self.errors).bypassed.take_if(|(failed, _)| Some(&*failed) != route.configured.as_ref());
         let is_new = self.route.send_if_modified(|current| std::mem::replace(current, route) != *current);
-        if is_new && self.outbound.load(Relaxed) == 0 {
+        if is_new && self.outbound_count.load(Relaxed) == 0 {
             self.dial_now.notify_one();
         }
     }
@@ -207,7 +183,7 @@ impl Peer {
     /// Records that the configured address failed while the peer is reachable at another address.
     /// An outdated `--peers` entry raises an alarm only if a different server responds there, and
     /// is otherwise just logged.
-    pub(super) fn note_bypassed(&self, configured: Configured, error: &str, is_misdirected: bool) {
+    pub(super) fn record_fallback_used(&self, configured: ConfiguredAddress, error: &str, is_misdirected: bool) {
         let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
         let bypassed = &mut lock(&self.errors).bypassed;
         if bypassed.is_none() {
@@ -241,38 +217,9 @@ impl Peer {
     }
 
     /// Returns the peer's identity in the form that is saved to disk.
-    pub(super) fn known(&self) -> Option<KnownPeer> {
-        let (store, incarnation) = lock(&self.incarnation).known()?;
+    pub(super) fn to_record(&self) -> Option<KnownPeer> {
+        let (store, incarnation) = lock(&self.incarnation).recorded()?;
         Some(KnownPeer { node: self.id, store, control: self.control()?, incarnation })
-    }
-
-    /// Puts a message at the end of the queue.
-    pub(super) fn push(&self, envelope: Envelope) -> Result<(), Undelivered> {
-        let cost = envelope.message.cost_bytes();
-        let mut queue = lock(&self.queue);
-        if queue.waiting.len() >= QUEUE_MESSAGES_MAX || queue.bytes + cost > QUEUE_BYTES_MAX {
-            return Err(Undelivered::QueueFull);
-        }
-        queue.bytes += cost;
-        queue.waiting.push_back((Instant::now(), envelope));
-        drop(queue);
-        self.queued.notify_one();
-        Ok(())
-    }
-
-    /// Dequeues messages until their total size reaches `bytes_max` or the queue is empty.
-    pub(super) fn take(&self, bytes_max: u64) -> Vec<Envelope> {
-        let mut queue = lock(&self.queue);
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        while bytes < bytes_max
-            && let Some((_, envelope)) = queue.waiting.pop_front()
-        {
-            bytes += envelope.message.cost_bytes();
-            batch.push(envelope);
-        }
-        queue.bytes -= bytes;
-        batch
     }
 
     /// Whether the peer's protocol version supports probes. True while the version is unknown.
@@ -284,92 +231,50 @@ impl Peer {
         lock(&self.prober)
     }
 
-    pub(super) fn push_probe(&self, probe: Probe) {
-        let mut probes = lock(&self.probes);
-        if probes.len() == PROBES_MAX {
-            probes.pop_front();
-        }
-        probes.push_back(probe);
-        drop(probes);
-        self.queued.notify_one();
-    }
-
-    pub(super) fn take_probes(&self) -> VecDeque<Probe> {
-        std::mem::take(&mut *lock(&self.probes))
-    }
-
-    pub(super) fn push_damaged(&self, envelope: Envelope) {
-        *lock(&self.damaged) = Some(envelope);
-        self.queued.notify_one();
-    }
-
-    pub(super) fn take_damaged(&self) -> Option<Envelope> {
-        lock(&self.damaged).take()
-    }
-
-    /// Drops messages older than [`STALE_AFTER`]. Also drops all queued probes, because their time
-    /// in the queue would distort the measurements.
-    pub(super) fn drop_stale(&self) {
-        self.take_probes();
-        let mut queue = lock(&self.queue);
-        let now = Instant::now();
-        let mut dropped = 0;
-        while let Some((since, envelope)) = queue.waiting.front()
-            && now.duration_since(*since) > STALE_AFTER
-        {
-            let cost = envelope.message.cost_bytes();
-            queue.bytes -= cost;
-            queue.waiting.pop_front();
-            dropped += 1;
-        }
-        count(&self.counts.by_age, dropped);
-    }
-
     /// Discards all queued messages and probes, and resets the link measurements.
     pub(super) fn clear(&self) {
-        *lock(&self.queue) = Queue::default();
+        self.send_queue.clear();
         *lock(&self.prober) = Prober::default();
-        self.take_damaged();
-        self.take_probes();
     }
 
-    /// Compares a verified hello with the peer's last recorded run. Returns `true` if the peer has
-    /// restarted, in which case the caller must save the new run before calling [`Self::replace`].
+    /// Checks an authenticated hello against the peer's recorded identity, and returns `true` if
+    /// the peer has restarted. After a restart, the caller must save the new identity to disk and
+    /// then call [`Self::record_restart`].
     pub(super) fn compare(&self, hello: &PeerHello) -> Result<bool, PeerRefusal> {
         let compared = lock(&self.incarnation).compare(hello, self.is_connected());
         match compared {
             Comparison::Current => Ok(false),
             Comparison::Newer => Ok(true),
             Comparison::Refused(refusal) => Err(refusal),
-            Comparison::Duplicate => Err(self.refuse_both(hello)),
+            Comparison::Duplicate => Err(self.refuse_duplicate(hello)),
         }
     }
 
-    /// Refuses two processes that run with the same identity: the sender of `hello` and the one
-    /// already known.
-    pub(super) fn refuse_both(&self, hello: &PeerHello) -> PeerRefusal {
+    /// Handles a second process that connects with this peer's identity. Both processes are
+    /// disconnected and refused.
+    pub(super) fn refuse_duplicate(&self, hello: &PeerHello) -> PeerRefusal {
         let mut incarnation = lock(&self.incarnation);
-        incarnation.note_rival(hello);
+        incarnation.record_duplicate(hello);
         self.disconnect();
         PeerRefusal::Duplicate
     }
 
     pub(super) fn is_connected(&self) -> bool {
-        self.outbound.load(Relaxed) > 0 || self.inbound_open.load(Relaxed) > 0
+        self.outbound_count.load(Relaxed) > 0 || self.open_inbound_id.load(Relaxed) > 0
     }
 
-    /// Checks whether the peer's old process is still alive after a newer one has connected. An
-    /// open connection is no proof, because connections linger after a power loss, so data must
-    /// arrive. The connection must then stay open a little longer, because that data could be the
-    /// last that a dead process sent.
-    pub(super) async fn is_still_alive(&self) -> bool {
+    /// Checks whether the peer's old process is still alive after a newer process has connected.
+    /// The old process counts as alive if it sends data and then stays connected for
+    /// [`LATE_DATA_GRACE`]. Both are required: a connection can linger after a power loss, and data
+    /// can arrive after its sender has exited.
+    pub(super) async fn is_old_process_alive(&self) -> bool {
         let received = || self.counts.bytes_in.load(Relaxed);
-        let began = Instant::now();
+        let started = Instant::now();
         let before = received();
         let mut received_at: Option<Instant> = None;
-        while self.is_connected() && (received_at.is_some() || began.elapsed() < LIVENESS_TIMEOUT) {
+        while self.is_connected() && (received_at.is_some() || started.elapsed() < LIVENESS_TIMEOUT) {
             match received_at {
-                Some(at) if at.elapsed() >= LATE_DATA_GRACE => return true,
+                Some(time) if time.elapsed() >= LATE_DATA_GRACE => return true,
                 None if received() > before => received_at = Some(Instant::now()),
                 Some(_) | None => {}
             }
@@ -380,7 +285,7 @@ impl Peer {
 
     /// Makes the sender of `hello` the peer's current process, and closes connections to earlier
     /// ones.
-    pub(super) fn replace(&self, hello: &PeerHello) {
+    pub(super) fn record_restart(&self, hello: &PeerHello) {
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
         self.disconnect();
@@ -388,7 +293,7 @@ impl Peer {
 
     fn disconnect(&self) {
         self.restarts.send_modify(|restarts| *restarts += 1);
-        self.inbound.send_modify(|number| *number += 1);
+        self.inbound.send_modify(|connection_id| *connection_id += 1);
     }
 
     /// Whether the sender of `hello` is still the peer's current process.
@@ -397,10 +302,10 @@ impl Peer {
     }
 
     /// Stores the peer's metadata, and tracks how long the peer has run its current version.
-    pub(super) fn set_info(&self, about: NodeInfo) {
-        let mut known = lock(&self.about);
-        let since = known.take().filter(|(previous, _)| previous.program == about.program).map(|(_, since)| since);
-        *known = Some((about, since.unwrap_or_else(Instant::now)));
+    pub(super) fn set_info(&self, info: NodeInfo) {
+        let mut stored = lock(&self.info);
+        let since = stored.take().filter(|(previous, _)| previous.program == info.program).map(|(_, since)| since);
+        *stored = Some((info, since.unwrap_or_else(Instant::now)));
     }
 
     /// Returns the peer's control address, if known.
@@ -420,63 +325,64 @@ impl Peer {
         if incarnation.compare(hello, true) != Comparison::Current {
             return None;
         }
-        self.inbound.send_modify(|number| *number += 1);
-        let number = *self.inbound.borrow();
-        self.inbound_open.store(number, Relaxed);
+        self.inbound.send_modify(|connection_id| *connection_id += 1);
+        let connection_id = *self.inbound.borrow();
+        self.open_inbound_id.store(connection_id, Relaxed);
         drop(incarnation);
-        lock(&self.errors).accepting.clear();
-        if self.outbound.load(Relaxed) == 0 {
+        lock(&self.errors).refused_inbound.clear();
+        if self.outbound_count.load(Relaxed) == 0 {
             self.dial_now.notify_one();
         }
-        Some(number)
+        Some(connection_id)
     }
 
-    pub(super) fn close_inbound(&self, number: u64) {
+    pub(super) fn close_inbound(&self, connection_id: u64) {
         // Do nothing if a newer connection is open.
-        let _ = self.inbound_open.compare_exchange(number, 0, Relaxed, Relaxed);
+        let _ = self.open_inbound_id.compare_exchange(connection_id, 0, Relaxed, Relaxed);
     }
 
-    pub(super) fn open_outbound(&self, address: &str) -> Outbound<'_> {
-        self.outbound.fetch_add(1, Relaxed);
+    pub(super) fn open_outbound(&self, address: &str) -> OutboundGuard<'_> {
+        self.outbound_count.fetch_add(1, Relaxed);
         *lock(&self.reached_at) = Some(address.to_owned());
         let errors = &mut *lock(&self.errors);
         errors.bypassed.take_if(|(configured, _)| configured.address == address);
-        errors.dialing = None;
-        errors.one_way = 0;
-        Outbound(self)
+        errors.last_dial = None;
+        errors.one_way_failures = 0;
+        OutboundGuard(self)
     }
 
     /// Records why dialing the peer failed.
-    pub(super) fn note_connect_error(&self, error: DialError) {
+    pub(super) fn record_dial_error(&self, error: DialError) {
         let errors = &mut *lock(&self.errors);
-        errors.one_way = if self.inbound_open.load(Relaxed) > 0 { errors.one_way + 1 } else { 0 };
-        if matches!(error, DialError::Alarm(_)) && errors.dialing.as_ref() != Some(&error) {
+        errors.one_way_failures = if self.open_inbound_id.load(Relaxed) > 0 { errors.one_way_failures + 1 } else { 0 };
+        if matches!(error, DialError::Alarm(_)) && errors.last_dial.as_ref() != Some(&error) {
             tracing::warn!("{}", error.text());
         }
-        errors.dialing = Some(error);
+        errors.last_dial = Some(error);
     }
 
     /// Records a refused incoming handshake of this peer, replacing any earlier one with the same
     /// `key`.
-    pub(super) fn note_refused(&self, key: RefusalKey, problem: Problem) {
-        let accepting = &mut lock(&self.errors).accepting;
-        accepting.retain(|(previous, ..)| *previous != key);
-        accepting.push_back((key, problem, Instant::now()));
-        let excess = accepting.len().saturating_sub(REFUSED_MAX);
-        accepting.drain(..excess);
+    pub(super) fn record_refusal(&self, key: RefusalKey, problem: Problem) {
+        let refused_inbound = &mut lock(&self.errors).refused_inbound;
+        refused_inbound.retain(|(previous, ..)| *previous != key);
+        refused_inbound.push_back((key, problem, Instant::now()));
+        let excess = refused_inbound.len().saturating_sub(REFUSED_MAX);
+        refused_inbound.drain(..excess);
     }
 
-    /// Whether the peer last reported these settings. True if the peer has never reported any.
+    /// Whether the peer's settings equal `ours`. Also true if the peer has not reported its
+    /// settings yet.
     pub(super) fn has_settings(&self, ours: &[(String, String)]) -> bool {
-        lock(&self.about).as_ref().is_none_or(|(theirs, _)| theirs.settings == ours)
+        lock(&self.info).as_ref().is_none_or(|(theirs, _)| theirs.settings == ours)
     }
 
     /// Returns the current alarms about the peer. `ours` is this node's own metadata.
     pub(super) fn problems(&self, ours: &NodeInfo) -> Vec<Problem> {
         let id = self.id;
-        let explain_refused_peer = |kind, text| Problem::explain_refused_peer(kind, id, text);
+        let about_peer = |kind, text| Problem::about_peer(kind, id, text);
         let mut problems = Vec::new();
-        if let Some((theirs, since)) = &*lock(&self.about) {
+        if let Some((theirs, since)) = &*lock(&self.info) {
             if self.is_connected() {
                 let mut differences = theirs.settings_that_differ(ours, id);
                 if theirs.program != ours.program && since.elapsed() > MIXED_VERSIONS_GRACE {
@@ -485,68 +391,67 @@ impl Peer {
                         theirs.program, ours.program
                     ));
                 }
-                problems.extend(differences.into_iter().map(|text| explain_refused_peer(AlarmKind::Settings, text)));
+                problems.extend(differences.into_iter().map(|text| about_peer(AlarmKind::Settings, text)));
             }
             if let Some(evidence) = theirs.violation.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted on a safety violation: {evidence}");
-                problems.push(explain_refused_peer(AlarmKind::Violation { evidence }, text));
+                problems.push(about_peer(AlarmKind::Violation { evidence }, text));
             }
             if let Some(why) = theirs.halted.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted: {why}");
-                problems.push(explain_refused_peer(AlarmKind::Halted { why }, text));
+                problems.push(about_peer(AlarmKind::Halted { why }, text));
             }
         }
-        if let Some((late, of)) = self.prober().often_late().filter(|_| self.is_connected()) {
+        if let Some((late, total)) = self.prober().frequent_lateness().filter(|_| self.is_connected()) {
             let text =
-                format!("{late} of the last {of} probes from {id} arrived late: look for packet loss or overload");
-            problems.push(explain_refused_peer(AlarmKind::LateMessages, text));
+                format!("{late} of the last {total} probes from {id} arrived late: look for packet loss or overload");
+            problems.push(about_peer(AlarmKind::LateMessages, text));
         }
         if lock(&self.incarnation).is_duplicated() {
-            problems.push(explain_refused_peer(
+            problems.push(about_peer(
                 AlarmKind::DataDirectory,
                 PeerRefusal::Duplicate.explain_refused_peer(id, &self.address()),
             ));
         }
         let errors = lock(&self.errors);
-        let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound.load(Relaxed) > 0);
-        problems.extend(
-            bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| explain_refused_peer(AlarmKind::Address, text)),
-        );
-        match &errors.dialing {
+        let bypassed = errors.bypassed.as_ref().filter(|_| self.outbound_count.load(Relaxed) > 0);
+        problems.extend(bypassed.and_then(|(_, alarm)| alarm.clone()).map(|text| about_peer(AlarmKind::Address, text)));
+        match &errors.last_dial {
             Some(DialError::Alarm(problem)) => problems.push(problem.clone()),
-            Some(DialError::Transient(reason)) if errors.one_way >= ONE_WAY_DIALS => {
+            Some(DialError::Transient(reason)) if errors.one_way_failures >= ONE_WAY_DIALS => {
                 let advice = format!("if it has moved, run `member move {id} HOST:PORT`");
                 let text = format!("{id} can reach this node, but this node cannot reach {id} ({reason}): {advice}");
-                problems.push(explain_refused_peer(AlarmKind::Address, text));
+                problems.push(about_peer(AlarmKind::Address, text));
             }
             _ => {}
         }
-        let recent = errors.accepting.iter().filter(|(.., at)| at.elapsed() < REFUSAL_ALARM_TTL);
+        let recent = errors.refused_inbound.iter().filter(|(.., time)| time.elapsed() < REFUSAL_ALARM_TTL);
         // The same refusal occurs on the incoming and the outgoing connection, and the two messages
         // differ only in the address. Report it once.
-        let dialed = errors.dialing.as_ref().and_then(|error| self.after_address(error.text()));
-        let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.after_address(&reason.text) != dialed);
+        let dialed = errors.last_dial.as_ref().and_then(|error| self.strip_peer_prefix(error.text()));
+        let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.strip_peer_prefix(&reason.text) != dialed);
         problems.extend(others.map(|(_, reason, _)| reason.clone()));
         problems
     }
 
     /// Strips this peer's id and address from the start of an error message.
-    fn after_address<'a>(&self, message: &'a str) -> Option<&'a str> {
+    fn strip_peer_prefix<'a>(&self, message: &'a str) -> Option<&'a str> {
         Some(message.strip_prefix(&format!("{} at ", self.id))?.split_once(' ')?.1)
     }
 
-    /// Returns the peer's state, without the drop counts that the delay line keeps.
+    /// Returns the peer's connection state and counters. The caller adds the counts of messages
+    /// dropped by fault rules and full queues.
     pub(super) fn view(&self) -> PeerView {
-        let queued = lock(&self.queue).waiting.len();
-        let connected = self.outbound.load(Relaxed) > 0;
+        let queued = self.send_queue.message_count();
+        let connected = self.outbound_count.load(Relaxed) > 0;
         let counts = &self.counts;
         PeerView {
             id: self.id,
             address: self.address(),
             control: self.control(),
             connected,
-            inbound: self.inbound_open.load(Relaxed) > 0,
-            connect_error: lock(&self.errors).dialing.as_ref().map(|error| error.text().to_owned()),
+            inbound: self.open_inbound_id.load(Relaxed) > 0,
+            connect_error: lock(&self.errors).last_dial.as_ref().map(|error| error.text().to_owned()),
             bytes_out: counts.bytes_out.load(Relaxed),
             bytes_in: counts.bytes_in.load(Relaxed),
             received: counts.received.load(Relaxed),
@@ -563,10 +468,10 @@ impl Peer {
 }
 
 /// A guard that counts one outgoing connection to the peer as open until the guard is dropped.
-pub(super) struct Outbound<'a>(&'a Peer);
+pub(super) struct OutboundGuard<'a>(&'a Peer);
 
-impl Drop for Outbound<'_> {
+impl Drop for OutboundGuard<'_> {
     fn drop(&mut self) {
-        self.0.outbound.fetch_sub(1, Relaxed);
+        self.0.outbound_count.fetch_sub(1, Relaxed);
     }
 }

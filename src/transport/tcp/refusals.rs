@@ -1,21 +1,28 @@
-//! Decides when a peer's refusal of this node's store begins and ends. The transport and the
-//! simulator share these rules.
+//! Excludes a node from its cluster while any peer rejects the node's data directory as wiped or
+//! outdated. An excluded node sends and accepts no Raft messages, does not lead, and serves no
+//! reads. The transport and the simulator share these rules.
 //!
-//! If one peer has a different store or a later incarnation on record, this node has lost data.
-//! Peers without that record would still accept it, so two wiped nodes out of three could elect a
-//! leader and serve an empty state. A single refusal therefore excludes the node from the whole
-//! cluster.
+//! A peer detects that this node has lost data if it has recorded a different store id, or a later
+//! start, for this node. Peers without such a record would still accept the node, so two wiped
+//! nodes out of three could elect a leader and serve an empty state. A single refusal therefore
+//! excludes the node from the whole cluster.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
+use tokio::sync::watch;
+
+use super::KnownPeers;
 use super::handshake::PeerRefusal;
 use super::node_info::MemberIds;
-use crate::raft::{Configuration, NodeId};
+use crate::raft::{Configuration, NodeId, names};
 use crate::util::mutants::mutant;
 
 /// The peers that have rejected this node's data directory as wiped or outdated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Refusals(pub(super) BTreeSet<NodeId>);
+pub(crate) struct Refusals(BTreeSet<NodeId>);
 
 impl Refusals {
     pub(crate) fn excludes_node(&self) -> bool {
@@ -23,17 +30,17 @@ impl Refusals {
     }
 
     /// Records that `peer` has refused this node, on either an incoming or an outgoing connection.
-    /// `own` is the newest configuration in this node's log.
+    /// `local_configuration` is the newest configuration in this node's log.
     ///
-    /// `peer` need not be in `own`, because a founding member whose disk was wiped has forgotten
-    /// the members that joined later.
-    pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, own: &Configuration) {
-        // Ignore a removed member's complaint about an old epoch: it cannot know that an operator
-        // has since readmitted this node's restored data directory.
-        let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && own.has_removed(peer);
+    /// The refusal counts even if `peer` is missing from that configuration, because a node with a
+    /// wiped disk has forgotten the members that joined after bootstrap.
+    pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, local_configuration: &Configuration) {
+        // A removed member may wrongly consider this node's data directory outdated, so ignore that
+        // refusal. An operator may have approved the restored directory after that member left.
+        let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && local_configuration.has_removed(peer);
         if refusal.is_about_store()
             && !is_outdated
-            && mutant!("founder_ignores_later_refusals", true, own.is_member(peer))
+            && mutant!("founder_ignores_later_refusals", true, local_configuration.is_member(peer))
         {
             self.0.insert(peer);
         }
@@ -41,11 +48,95 @@ impl Refusals {
 
     /// Records that `peer` accepts this node. Also forgets refusals by nodes that have been
     /// removed, according to the peer's `committed` membership.
-    pub(crate) fn accepted(&mut self, peer: NodeId, committed: Option<&MemberIds>, own: &Configuration) {
-        // Do not trust a removal that this node's own configuration also shows. This node and the
-        // peer may have formed a second cluster that never had that member.
-        let was_removed = |node| committed.is_some_and(|members| members.has_removed(node)) && !own.has_removed(node);
+    pub(crate) fn accepted(
+        &mut self,
+        peer: NodeId,
+        committed: Option<&MemberIds>,
+        local_configuration: &Configuration,
+    ) {
+        // Keep a node's refusal if the local configuration also treats that node as removed. In
+        // that case, this node and `peer` may have bootstrapped a separate cluster, and the
+        // refusing node may still be a member of the real one.
+        let was_removed =
+            |node| committed.is_some_and(|members| members.has_removed(node)) && !local_configuration.has_removed(node);
         self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
+    }
+}
+
+/// How often a node repeats its handshakes after a peer has rejected its data directory. The
+/// handshakes reveal whether that peer has since been removed from the cluster.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Tracks which peers have rejected this node's data directory. The set is saved to disk, and all
+/// of the node's connections share it.
+pub(super) struct Exclusion {
+    peer_records: Arc<dyn KnownPeers>,
+    refusals: watch::Sender<Refusals>,
+    /// Whether any peer rejects this node's data directory. This is an atomic because it is checked
+    /// for every message.
+    pub(super) flag: Arc<AtomicBool>,
+    /// Held while the refusals are written to disk.
+    save_lock: tokio::sync::Mutex<()>,
+}
+
+impl Exclusion {
+    pub(super) fn new(peer_records: Arc<dyn KnownPeers>) -> Self {
+        let refusals = Refusals(peer_records.refused_by());
+        let flag = Arc::new(AtomicBool::new(refusals.excludes_node()));
+        Self { peer_records, refusals: watch::Sender::new(refusals), flag, save_lock: tokio::sync::Mutex::default() }
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.flag.load(Relaxed)
+    }
+
+    /// Waits until this node has been excluded from its cluster for [`RECHECK_INTERVAL`], at which
+    /// point it should repeat its handshakes.
+    pub(super) async fn recheck_due(&self) {
+        loop {
+            // This cannot fail, because `self` owns the channel's sender.
+            drop(self.refusals.subscribe().wait_for(Refusals::excludes_node).await);
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            if self.is_active() {
+                return;
+            }
+        }
+    }
+
+    /// Updates the set of peers that refuse this node, and saves the set to disk if it changed.
+    pub(super) async fn update(&self, change: impl FnOnce(&mut Refusals)) {
+        let has_changed = self.refusals.send_if_modified(|refusals| {
+            let before = refusals.clone();
+            change(refusals);
+            self.flag.store(refusals.excludes_node(), Relaxed);
+            *refusals != before
+        });
+        if !has_changed {
+            return;
+        }
+        if let Some(alarm) = self.alarm() {
+            tracing::warn!("{alarm}");
+        } else {
+            tracing::info!("peers no longer refuse this node's data directory");
+        }
+        let _guard = self.save_lock.lock().await;
+        let peer_records = Arc::clone(&self.peer_records);
+        let refused_by = self.refusals.borrow().0.clone();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || peer_records.store_refused_by(&refused_by)).await {
+            tracing::error!("cannot save the list of peers that refuse this node: {error}");
+        }
+    }
+
+    /// Returns the alarm text if this node is excluded from its cluster.
+    pub(super) fn alarm(&self) -> Option<String> {
+        let refused_by: Vec<_> = self.refusals.borrow().0.iter().copied().collect();
+        (!refused_by.is_empty()).then(|| {
+            format!(
+                "this node neither votes nor serves, because its data directory is not the one known to {}: use `member replace`, \
+                 or, if a majority is affected, stop those nodes and run `raft-tui recover` on an intact one",
+                names(&refused_by)
+            )
+        })
     }
 }
 
@@ -55,7 +146,7 @@ mod tests {
     use crate::raft::Epoch;
 
     #[test]
-    fn node_stays_excluded_when_only_a_second_cluster_accepts_it() {
+    fn wiped_node_stays_excluded_after_forming_a_separate_cluster() {
         let second = Configuration::new([1, 4].map(NodeId));
         let mut refusals = Refusals::default();
         refusals.refused(NodeId(2), PeerRefusal::Store, &second);
@@ -64,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn old_epoch_refusal_from_removed_member_is_ignored() {
+    fn removed_member_cannot_exclude_node_for_outdated_data() {
         let mut refusals = Refusals::default();
         refusals.refused(
             NodeId(2),

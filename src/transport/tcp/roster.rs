@@ -14,18 +14,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-use super::directory::Directory;
+use super::directory::{Directory, Route};
 use super::node_info::Membership;
 use super::peer::Peer;
-use super::route::Route;
 use super::{KnownPeers, TcpSpec};
 use crate::raft::{Configuration, Envelope, Index, NodeId};
 use crate::transport::delay_line::{ProbeOnLink, Receivers, Undelivered};
 use crate::transport::faults::Rules;
-use crate::transport::probes::{ClockReading, due};
+use crate::transport::probes::{ClockReading, probes_due};
 use crate::util::sync::lock;
 
-/// How long a disconnected non-member remains a peer, so that the leader's messages can reach it.
+/// How long a node outside the configuration stays in the peer list after it disconnects. During
+/// this time, the leader can still send it messages.
 const GUEST_TTL: Duration = Duration::from_secs(30);
 /// The maximum number of peers that are not in the configuration.
 const GUESTS_MAX: usize = 16;
@@ -33,7 +33,7 @@ const GUESTS_MAX: usize = 16;
 /// The peers of one node.
 pub(super) struct Roster {
     node: NodeId,
-    known: Arc<dyn KnownPeers>,
+    peer_records: Arc<dyn KnownPeers>,
     state: Mutex<State>,
 }
 
@@ -90,7 +90,7 @@ impl Roster {
             directory: Directory::new(spec.peers.clone(), spec.previous_addresses.clone()),
             seeds: spec.seeds.clone(),
         };
-        let roster = Self { node: spec.node, known: Arc::clone(&spec.known), state: Mutex::new(state) };
+        let roster = Self { node: spec.node, peer_records: Arc::clone(&spec.known), state: Mutex::new(state) };
         let mut state = lock(&roster.state);
         for id in spec.peers.keys().filter(|id| **id != spec.node) {
             roster.add_peer(&mut state, *id);
@@ -100,8 +100,8 @@ impl Roster {
     }
 
     fn add_peer(&self, state: &mut State, id: NodeId) -> Arc<Peer> {
-        let known = self.known.list().into_iter().find(|known| known.node == id);
-        let peer = Arc::new(Peer::new(id, state.route(id), known));
+        let record = self.peer_records.list().into_iter().find(|record| record.node == id);
+        let peer = Arc::new(Peer::new(id, state.route(id), record));
         state.peers.insert(id, Arc::clone(&peer));
         peer
     }
@@ -127,21 +127,21 @@ impl Roster {
         for id in state.peers.keys().filter(|id| knows_members && !configuration.is_member(**id)) {
             state.guests.entry(*id).or_insert(now);
         }
-        for (id, seen) in &mut state.guests {
+        for (id, connected_at) in &mut state.guests {
             if state.peers.get(id).is_some_and(|peer| peer.is_connected()) {
-                *seen = now;
+                *connected_at = now;
             }
         }
-        for (id, _) in state.guests.extract_if(.., |_, seen| now.duration_since(*seen) > GUEST_TTL) {
+        for (id, _) in state.guests.extract_if(.., |_, connected_at| now.duration_since(*connected_at) > GUEST_TTL) {
             changes.removed.extend(state.peers.remove(&id));
             state.directory.forget(id);
         }
         changes
     }
 
-    /// Whether node `from` may connect. An unknown node may connect if it was once a member, or if
-    /// `claim` names the configuration that added it. The caller checks the node's cluster id and
-    /// certificate.
+    /// Whether node `from` may connect. A node that is not yet a peer is admitted if it used to be
+    /// a member, or if it claims that a log entry has added it. The caller checks the node's
+    /// cluster id and certificate.
     pub(super) fn admits(&self, from: NodeId, claim: Option<&Membership>) -> bool {
         let state = lock(&self.state);
         let is_guest = claim.is_some_and(|claim| claim.index > Index::ZERO) || state.configuration.has_removed(from);
@@ -150,10 +150,10 @@ impl Roster {
 
     /// Whether a new node may take this id: it is unused, or belongs to a learner that has never
     /// connected.
-    pub(super) fn is_free(&self, id: NodeId) -> bool {
+    pub(super) fn is_id_available(&self, id: NodeId) -> bool {
         let state = lock(&self.state);
         let is_used = state.configuration.is_voter(id) || state.configuration.has_removed(id) || id == self.node;
-        !is_used && !state.directory.is_listed(id) && self.known.list().iter().all(|known| known.node != id)
+        !is_used && !state.directory.is_listed(id) && self.peer_records.list().iter().all(|record| record.node != id)
     }
 
     pub(super) fn configuration(&self) -> Configuration {
@@ -165,8 +165,8 @@ impl Roster {
     }
 
     /// Whether a node with this id has connected before, or was removed.
-    pub(super) fn remembers(&self, id: NodeId) -> bool {
-        self.has_removed(id) || self.known.list().iter().any(|known| known.node == id)
+    pub(super) fn has_seen(&self, id: NodeId) -> bool {
+        self.has_removed(id) || self.peer_records.list().iter().any(|record| record.node == id)
     }
 
     /// Returns the peer with this verified id, adding it as a non-member if it is unknown. The flag
@@ -198,24 +198,24 @@ impl Roster {
 
     /// Records that node `id` responded at `address`. If that is a `--join` address, it is no
     /// longer tried for other nodes.
-    pub(super) fn locate(&self, id: NodeId, address: &str) {
+    pub(super) fn record_reached(&self, id: NodeId, address: &str) {
         let state = &mut *lock(&self.state);
         if let Some(position) = state.seeds.iter().position(|seed| seed == address) {
-            state.directory.locate(id, state.seeds.remove(position));
+            state.directory.record_reached(id, state.seeds.remove(position));
             state.update_routes();
         }
     }
 
-    /// Returns the membership information that this node sends in a handshake. If this node knows
-    /// no other address for itself, it announces its listen address `listens`.
-    pub(super) fn claim(&self, listens: &str) -> Option<Membership> {
+    /// Returns the membership information that this node sends in a handshake. `listen_address` is
+    /// announced only if this node has no other address.
+    pub(super) fn own_membership(&self, listen_address: &str) -> Option<Membership> {
         let state = lock(&self.state);
         // A removed node still announces its address, so that it can learn that its removal is
         // committed.
-        let is_known = state.configuration.is_member(self.node) || state.configuration.has_removed(self.node);
+        let was_ever_member = state.configuration.is_member(self.node) || state.configuration.has_removed(self.node);
         let known_address = state.known_route(self.node).candidates(None, None).into_iter().next();
-        let address = known_address.unwrap_or_else(|| listens.to_owned());
-        is_known.then(|| Membership { index: state.configuration.index(), address })
+        let address = known_address.unwrap_or_else(|| listen_address.to_owned());
+        was_ever_member.then(|| Membership { index: state.configuration.index(), address })
     }
 
     /// Returns the address of each peer for which one is known.
@@ -242,12 +242,12 @@ impl Roster {
 
 impl Receivers for Arc<Roster> {
     fn deliver(&mut self, envelope: Envelope) -> Result<(), Undelivered> {
-        self.get(envelope.to).ok_or(Undelivered::NoReceiver)?.push(envelope)
+        self.get(envelope.to).ok_or(Undelivered::NoReceiver)?.send_queue.push(envelope)
     }
 
-    fn deliver_damaged(&mut self, envelope: Envelope) {
+    fn deliver_corrupted(&mut self, envelope: Envelope) {
         if let Some(peer) = self.get(envelope.to) {
-            peer.push_damaged(envelope);
+            peer.send_queue.push_corrupted(envelope);
         }
     }
 
@@ -256,11 +256,11 @@ impl Receivers for Arc<Roster> {
         Some(now.as_micros() as u64)
     }
 
-    fn probes(&mut self, now: ClockReading, rules: &Rules, all: bool) -> Vec<ProbeOnLink> {
+    fn probes(&mut self, now: ClockReading, rules: &Rules, probe_all_links: bool) -> Vec<ProbeOnLink> {
         let mut probes = Vec::new();
         for peer in self.all().into_iter().filter(|peer| peer.supports_probes()) {
-            for _ in 0..due(rules, self.node, peer.id, all) {
-                let probe = peer.prober().next(now, rules.is_cut(peer.id, self.node));
+            for _ in 0..probes_due(rules, self.node, peer.id, probe_all_links) {
+                let probe = peer.prober().next_probe(now, rules.is_cut(peer.id, self.node));
                 probes.push(ProbeOnLink { from: self.node, to: peer.id, probe });
             }
         }
@@ -269,7 +269,7 @@ impl Receivers for Arc<Roster> {
 
     fn deliver_probe(&mut self, ProbeOnLink { to, probe, .. }: ProbeOnLink, _: ClockReading) {
         if let Some(peer) = self.get(to) {
-            peer.push_probe(probe);
+            peer.send_queue.push_probe(probe);
         }
     }
 }

@@ -67,7 +67,7 @@ fn healing_one_direction_leaves_the_other_cut() {
 }
 
 #[test]
-fn fault_rule_is_replaced_by_same_type_and_removed_by_zero() {
+fn setting_a_fault_rule_again_overwrites_or_clears_it() {
     let mut rules = five_nodes(0);
     let link = Links::One { from: N1, to: N2 };
     rules.set(link, LinkRule::Delay { delay_us: 10, jitter_us: 0 });

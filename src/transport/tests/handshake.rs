@@ -36,19 +36,19 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
 fn framed<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, seed: u64) -> Vec<u8> {
     assert_eq!(&decode::<T>(&encode(value).unwrap()).unwrap(), value);
     block_on(async {
-        let (here, mut there) = duplex(1 << 16);
-        let (reader, mut writer) = frames(Box::new(here), HELLO_BYTES_MAX);
+        let (local, mut remote) = duplex(1 << 16);
+        let (reader, mut writer) = frames(Box::new(local), HELLO_BYTES_MAX);
         writer.set_seed(seed);
         writer.send(value).await.unwrap();
         drop((reader, writer));
         let mut bytes = Vec::new();
-        there.read_to_end(&mut bytes).await.unwrap();
+        remote.read_to_end(&mut bytes).await.unwrap();
         bytes
     })
 }
 
-fn assert_golden(name: &str, what: &str, bytes: &[u8]) {
-    let mut text = format!("{what}\n");
+fn assert_golden(name: &str, description: &str, bytes: &[u8]) {
+    let mut text = format!("{description}\n");
     for line in bytes.chunks(16) {
         let digits: Vec<_> = line.iter().map(|byte| format!("{byte:02x}")).collect();
         writeln!(text, "{}", digits.join(" ")).unwrap();
@@ -132,8 +132,8 @@ fn longest_hello_fits_in_handshake_frame() {
         nonce: u128::MAX,
         ..hello(N1, N2)
     };
-    let answer = HelloReply::Hello { version: u16::MAX, echo: u128::MAX, hello: longest };
-    let bytes = framed(&answer, 0).len();
+    let reply = HelloReply::Hello { version: u16::MAX, echo: u128::MAX, hello: longest };
+    let bytes = framed(&reply, 0).len();
     assert!(bytes + 256 < HELLO_BYTES_MAX, "{bytes} bytes leave no room for later versions");
 }
 
@@ -174,9 +174,9 @@ fn every_handshake_refusal_message_suggests_a_fix() {
 fn oversized_frame_is_refused_by_length() {
     mutants::activate_from_env();
     block_on(async {
-        let (here, mut there) = duplex(1 << 16);
-        let (mut reader, _writer) = frames(Box::new(here), HELLO_BYTES_MAX);
-        there.write_all(&(HELLO_BYTES_MAX as u32 + 1).to_be_bytes()).await.unwrap();
+        let (local, mut remote) = duplex(1 << 16);
+        let (mut reader, _writer) = frames(Box::new(local), HELLO_BYTES_MAX);
+        remote.write_all(&(HELLO_BYTES_MAX as u32 + 1).to_be_bytes()).await.unwrap();
         // The connection stays open, so only the length check can make this read finish.
         let read = reader.next::<PeerHello>().now_or_never();
         assert!(matches!(read, Some(Err(FrameError::Wire(_)))), "{read:?}");
@@ -188,10 +188,10 @@ type AcceptResult = Result<Negotiated, (HandshakeError, Option<NodeId>)>;
 /// Runs node 1's acceptor on a connection that delivers these bytes and then closes.
 fn accept_bytes(bytes: &[u8]) -> AcceptResult {
     block_on(async {
-        let (here, mut there) = duplex(1 << 16);
-        there.write_all(bytes).await.unwrap();
-        there.shutdown().await.unwrap();
-        let (mut reader, mut writer) = frames(Box::new(here), HELLO_BYTES_MAX);
+        let (local, mut remote) = duplex(1 << 16);
+        remote.write_all(bytes).await.unwrap();
+        remote.shutdown().await.unwrap();
+        let (mut reader, mut writer) = frames(Box::new(local), HELLO_BYTES_MAX);
         accept(&mut reader, &mut writer, hello(N1, N1), |_| Ok(()), async |_| Ok(())).await
     })
 }
@@ -200,15 +200,15 @@ fn accept_bytes(bytes: &[u8]) -> AcceptResult {
 /// correct nonce unless `echo` overrides it.
 fn accept_hello(theirs: &PeerHello, echo: Option<u128>) -> AcceptResult {
     block_on(async {
-        let (here, there) = duplex(1 << 16);
+        let (local, remote) = duplex(1 << 16);
         let dialer = async {
-            let (mut reader, mut writer) = frames(Box::new(there), HELLO_BYTES_MAX);
+            let (mut reader, mut writer) = frames(Box::new(remote), HELLO_BYTES_MAX);
             writer.send(theirs).await.unwrap();
             let Ok(Some(HelloReply::Hello { hello, .. })) = reader.next::<HelloReply>().await else { return };
             let _ = writer.send(&NonceProof::Echo(echo.unwrap_or(hello.nonce))).await;
             let _ = reader.next::<HandshakeEnd>().await;
         };
-        let (mut reader, mut writer) = frames(Box::new(here), HELLO_BYTES_MAX);
+        let (mut reader, mut writer) = frames(Box::new(local), HELLO_BYTES_MAX);
         let acceptor = accept(&mut reader, &mut writer, hello(N1, N1), |_| Ok(()), async |_| Ok(()));
         tokio::join!(acceptor, dialer).0
     })
@@ -247,10 +247,10 @@ proptest! {
     }
 
     #[test]
-    fn handshake_rejects_hello_with_corrupted_byte(at in 0_usize..1_000, by in 1_u8..=255) {
+    fn handshake_rejects_hello_with_corrupted_byte(offset in 0_usize..1_000, mask in 1_u8..=255) {
         let mut bytes = framed(&hello(N2, N1), 0);
-        let at = at % bytes.len();
-        bytes[at] ^= by;
+        let offset = offset % bytes.len();
+        bytes[offset] ^= mask;
         bytes.extend(framed(&NonceProof::Echo(hello(N1, N1).nonce), 0));
         prop_assert!(accept_bytes(&bytes).is_err());
     }
@@ -262,7 +262,7 @@ proptest! {
         let magic = if magic { MAGIC } else { *b"RAFTCTL1" };
         let to = NodeId(to as u64);
         let theirs = PeerHello { magic, cluster, versions: (first, last), ..hello(N2, to) };
-        let good = magic == MAGIC && cluster == 77 && to == N1 && first <= VERSIONS.1 && last >= VERSIONS.0 && first <= last;
-        prop_assert_eq!(accept_hello(&theirs, None).is_ok(), good);
+        let is_valid = magic == MAGIC && cluster == 77 && to == N1 && first <= VERSIONS.1 && last >= VERSIONS.0 && first <= last;
+        prop_assert_eq!(accept_hello(&theirs, None).is_ok(), is_valid);
     }
 }

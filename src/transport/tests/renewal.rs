@@ -11,7 +11,7 @@ use crate::cli::Exit;
 use crate::cli::certs::{self, CertsArguments};
 use crate::raft::NodeId;
 use crate::server::control::client::{Connection, ConnectionSpec, ConnectionState};
-use crate::transport::expiry::Expiry;
+use crate::transport::certificate::Expiry;
 use crate::transport::net::{Net as _, Tcp};
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::TcpSpec;
@@ -65,11 +65,11 @@ async fn certificate_renewal_keeps_connections_and_accepts_new_certificates() {
     wait_for_delivery(&mut one, &mut two).await;
     wait_for_delivery(&mut two, &mut one).await;
     let old = authority.load(N2);
-    let watched = [Renewal::new(Arc::clone(&tls_one), N1), Renewal::new(tls_two, N2)];
+    let renewals = [Renewal::new(Arc::clone(&tls_one), N1), Renewal::new(tls_two, N2)];
     for name in ["ca.pem", "n1.pem", "n1.key", "n2.pem", "n2.key"] {
         fs::copy(other.file(name), authority.file(name)).unwrap();
     }
-    assert!(watched.iter().all(|renewal| alarms(renewal, SystemTime::now()).is_empty()));
+    assert!(renewals.iter().all(|renewal| alarms(renewal, SystemTime::now()).is_empty()));
     assert!(one.is_connected(N2) && two.is_connected(N1));
     wait_for_delivery(&mut one, &mut two).await;
 
@@ -80,8 +80,8 @@ async fn certificate_renewal_keeps_connections_and_accepts_new_certificates() {
     wait_for_delivery(&mut one, &mut two).await;
     wait_for_delivery(&mut two, &mut one).await;
     // A peer that still uses the old certificate is refused.
-    let (dialled, accepted) = pair().await;
-    let (_, refused) = tokio::join!(old.connect(dialled), tls_one.accept_peer(accepted));
+    let (dialed, accepted) = pair().await;
+    let (_, refused) = tokio::join!(old.connect(dialed), tls_one.accept_peer(accepted));
     assert!(refused.is_err());
 }
 
@@ -228,7 +228,7 @@ async fn console_reports_expired_node_certificate() {
     let tls = authority.load(N1);
     let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
     let trusting = Tls::trusting(&authority.file("ca.pem")).unwrap();
-    let line = Connection::open(ConnectionSpec {
+    let console = Connection::open(ConnectionSpec {
         tls: Some(Arc::new(trusting)),
         ..scripted::spec(listener.address().to_string())
     });
@@ -237,7 +237,7 @@ async fn console_reports_expired_node_certificate() {
             assert!(tls.accept_console(wire).await.is_err());
         }
     });
-    until_async("the console reports the expiry", || match &line.snapshot().borrow().connection {
+    until_async("the console reports the expiry", || match &console.snapshot().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate has expired: renew it there"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
@@ -253,7 +253,7 @@ async fn console_reloads_ca_file_after_rejecting_node_certificate() {
     let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
     let trusted_ca = other.file("ca.pem");
     let trusting = Tls::trusting(&trusted_ca).unwrap();
-    let line = Connection::open(ConnectionSpec {
+    let console = Connection::open(ConnectionSpec {
         tls: Some(Arc::new(trusting)),
         ..scripted::spec(listener.address().to_string())
     });
@@ -265,7 +265,7 @@ async fn console_reloads_ca_file_after_rejecting_node_certificate() {
             }
         }
     });
-    until_async("the console rejects the certificate", || match &line.snapshot().borrow().connection {
+    until_async("the console rejects the certificate", || match &console.snapshot().borrow().connection {
         ConnectionState::Lost { why, .. } => why.contains("its certificate is not signed by a CA trusted here"),
         ConnectionState::Connecting | ConnectionState::Live => false,
     })
@@ -306,15 +306,15 @@ async fn renewed_and_old_certificates_interoperate() {
         Tls::load(&ca.join("ca.pem"), &path("pem"), &path("key")).unwrap()
     };
     for (certificate, ca) in [(&old, &new), (&new, &old), (&new, &new)] {
-        let (dialled, accepted) = pair().await;
+        let (dialed, accepted) = pair().await;
         let one = load(certificate, ca, "n1");
         let two = load(ca, certificate, "n2");
-        let (one, two) = tokio::join!(one.connect(dialled), two.accept_peer(accepted));
+        let (one, two) = tokio::join!(one.connect(dialed), two.accept_peer(accepted));
         assert!(one.unwrap().1.is(N2) && two.unwrap().1.is(N1));
-        let (dialled, accepted) = pair().await;
+        let (dialed, accepted) = pair().await;
         let console = load(certificate, ca, "n2");
         let node = load(ca, certificate, "n1");
-        let (_, node) = tokio::join!(console.connect(dialled), node.accept_console(accepted));
+        let (_, node) = tokio::join!(console.connect(dialed), node.accept_console(accepted));
         assert!(node.is_ok());
     }
 }

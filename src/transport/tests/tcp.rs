@@ -32,20 +32,21 @@ fn ids(received: &[Envelope]) -> Ids {
     received.iter().map(|envelope| (envelope.from, envelope.number)).collect()
 }
 
-async fn three() -> (AddressBook, Endpoint, Endpoint, Endpoint) {
+async fn three_connected_nodes() -> (AddressBook, Endpoint, Endpoint, Endpoint) {
     let book = AddressBook::default();
     let one = Endpoint::plain(&book, N1).await;
     let two = Endpoint::plain(&book, N2).await;
     let three = Endpoint::plain(&book, N3).await;
-    for end in [&one, &two, &three] {
-        until_async("all are connected", || end.peers.view().iter().all(|peer| peer.connected && peer.inbound)).await;
+    for endpoint in [&one, &two, &three] {
+        until_async("all are connected", || endpoint.peers.view().iter().all(|peer| peer.connected && peer.inbound))
+            .await;
     }
     (book, one, two, three)
 }
 
 #[tokio::test]
 async fn three_nodes_exchange_messages_in_order() {
-    let (_book, mut one, mut two, mut three) = three().await;
+    let (_book, mut one, mut two, mut three) = three_connected_nodes().await;
     for _ in 0..100 {
         one.send_to(N2);
         three.send_to(N2);
@@ -61,10 +62,10 @@ async fn three_nodes_exchange_messages_in_order() {
     .await;
     let from =
         |node, received: &Ids| received.iter().filter(|(from, _)| *from == node).map(|(_, n)| *n).collect::<Vec<_>>();
-    let counted: Vec<_> = (1..=100).collect();
-    assert_eq!(from(N1, &at_two), counted);
-    assert_eq!(from(N3, &at_two), counted);
-    assert_eq!(from(N2, &at_one), counted);
+    let expected: Vec<_> = (1..=100).collect();
+    assert_eq!(from(N1, &at_two), expected);
+    assert_eq!(from(N3, &at_two), expected);
+    assert_eq!(from(N2, &at_one), expected);
     assert!(three.take_received().is_empty());
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
     let view = one.peers.view();
@@ -84,7 +85,7 @@ async fn no_handshake_completes_before_node_attaches_to_transport() {
     let peers = open(spec(book.clone(), N2)).await.unwrap();
     book.put("n2", peers.address());
     until_async("a connection attempt times out", || {
-        one.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("no response"))
+        one.peers.view()[0].connect_error.as_deref().is_some_and(|error| error.contains("no response"))
     })
     .await;
     assert!(!one.is_connected(N2));
@@ -95,29 +96,29 @@ async fn no_handshake_completes_before_node_attaches_to_transport() {
 
 #[tokio::test]
 async fn restarted_peer_is_reconnected() {
-    let (book, mut one, mut two, three) = three().await;
+    let (book, mut one, mut two, three) = three_connected_nodes().await;
     drop(three);
     until_async("n3 is disconnected", || !one.is_connected(N3)).await;
     wait_for_delivery(&mut one, &mut two).await;
     assert!(one.peers.alarms().is_empty(), "an absent peer should raise no alarm: {:?}", one.peers.alarms());
-    let mut again = Endpoint::plain(&book, N3).await;
+    let mut restarted = Endpoint::plain(&book, N3).await;
     assert!(one.peers.view().iter().any(|peer| peer.id == N3 && peer.connect_error.is_some()));
-    again.reattach(2, store(N3));
-    wait_for_delivery(&mut one, &mut again).await;
-    wait_for_delivery(&mut again, &mut one).await;
+    restarted.reattach(2, store(N3));
+    wait_for_delivery(&mut one, &mut restarted).await;
+    wait_for_delivery(&mut restarted, &mut one).await;
     assert!(one.peers.alarms().is_empty(), "{:?}", one.peers.alarms());
 }
 
 #[tokio::test]
 async fn detaching_node_closes_its_inbox_and_connections() {
-    let (_book, mut one, mut two, _three) = three().await;
+    let (_book, mut one, mut two, _three) = three_connected_nodes().await;
     two.peers.detach();
     until_async("the link ends", || {
         matches!(two.link.incoming.try_recv(), Err(tokio::sync::mpsc::error::TryRecvError::Disconnected))
     })
     .await;
     until_async("n2 is disconnected", || !one.is_connected(N2)).await;
-    let former = one.send_to(N2);
+    let first_after_detach = one.send_to(N2);
     two.reattach(2, store(N2));
     let mut received = Vec::new();
     until_async("the new incarnation receives a message", || {
@@ -126,7 +127,7 @@ async fn detaching_node_closes_its_inbox_and_connections() {
         !received.is_empty()
     })
     .await;
-    assert!(received.iter().all(|envelope| envelope.number >= former));
+    assert!(received.iter().all(|envelope| envelope.number >= first_after_detach));
 }
 
 #[tokio::test]
@@ -135,8 +136,9 @@ async fn send_queue_to_unreachable_peer_is_bounded() {
     let mut one = Endpoint::plain(&book, N1).await;
     let mut two = Endpoint::plain(&book, N2).await;
     wait_for_delivery(&mut one, &mut two).await;
-    let queued =
-        |end: &Endpoint| end.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped));
+    let queued = |endpoint: &Endpoint| {
+        endpoint.peers.view().iter().find(|peer| peer.id == N3).map(|peer| (peer.queued, peer.dropped))
+    };
     let sent = QUEUE_MESSAGES_MAX as u64 + 1_000;
     let started = Instant::now();
     for number in 0..sent {
@@ -184,17 +186,17 @@ async fn peer_send_queue_is_bounded_in_bytes() {
 }
 
 /// Asserts that no message passes between two nodes, and that each raises the given alarm.
-async fn assert_refused(one: &mut Endpoint, here: &str, two: &mut Endpoint, there: &str) {
+async fn assert_refused(one: &mut Endpoint, first_alarm: &str, two: &mut Endpoint, second_alarm: &str) {
     let first = one.node;
     let second = two.node;
-    until_async(here, || {
+    until_async(first_alarm, || {
         one.send_to(second);
-        one.has_alarm(here)
+        one.has_alarm(first_alarm)
     })
     .await;
-    until_async(there, || {
+    until_async(second_alarm, || {
         two.send_to(first);
-        two.has_alarm(there)
+        two.has_alarm(second_alarm)
     })
     .await;
     assert!(one.take_received().is_empty() && two.take_received().is_empty(), "a message got through");
@@ -235,19 +237,19 @@ async fn node_with_different_store_is_refused() {
 async fn recorded_peer_identities_survive_restart() {
     let book = AddressBook::default();
     let dir = tempfile::tempdir().unwrap();
-    let remembering = || {
+    let persistent_spec = || {
         let known = Arc::new(KnownStores::open(dir.path()).unwrap());
         TcpSpec { known, ..spec(book.clone(), N1) }
     };
     let mut two = Endpoint::plain(&book, N2).await;
-    let mut one = Endpoint::open(&book, remembering()).await;
+    let mut one = Endpoint::open(&book, persistent_spec()).await;
     wait_for_delivery(&mut one, &mut two).await;
     drop(one);
     let mode = dir.path().join("peers").metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     drop(two);
 
-    let mut one = Endpoint::open(&book, remembering()).await;
+    let mut one = Endpoint::open(&book, persistent_spec()).await;
     let control = one.peers.view().into_iter().find(|peer| peer.id == N2).unwrap().control;
     assert!(control.is_some_and(|control| control.ends_with(":7002")), "the address should be loaded from disk");
     let mut two = Endpoint::plain(&book, N2).await;
@@ -362,7 +364,8 @@ async fn node_restored_from_old_backup_stays_refused_across_restarts() {
         .await;
         assert!(!one.has_alarm("two processes"), "only one process is running: {:?}", one.peers.alarms());
     }
-    // The original directory is accepted, although the backup has reached a higher epoch.
+    // The original data directory is still accepted, even though the backup has now been started
+    // more often.
     let mut two = start_on_dir(&book, &second, N2).await;
     assert_eq!(two.epoch, Epoch(3));
     wait_for_delivery(&mut two, &mut one).await;
@@ -422,7 +425,7 @@ async fn setting_and_version_mismatches_raise_alarms() {
 
 #[tokio::test]
 async fn restarted_peer_replaces_its_old_connection_immediately() {
-    let (_book, mut one, mut two, _three) = three().await;
+    let (_book, mut one, mut two, _three) = three_connected_nodes().await;
     wait_for_delivery(&mut two, &mut one).await;
     let started = Instant::now();
     two.reattach(2, store(N2));
@@ -447,7 +450,7 @@ const ONE_TO_TWO: Links = Links::One { from: N1, to: N2 };
 #[tokio::test]
 async fn cutting_one_direction_leaves_the_other_working() {
     for cut_at_the_receiver in [false, true] {
-        let (_book, mut one, mut two, _three) = three().await;
+        let (_book, mut one, mut two, _three) = three_connected_nodes().await;
         let cut = if cut_at_the_receiver { &two } else { &one };
         cut.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: None }));
         for _ in 0..10 {
@@ -476,7 +479,7 @@ async fn cutting_one_direction_leaves_the_other_working() {
 
 #[tokio::test]
 async fn link_cut_can_target_one_message_kind() {
-    let (_book, mut one, mut two, _three) = three().await;
+    let (_book, mut one, mut two, _three) = three_connected_nodes().await;
     one.peers.set_rules(rules_with(ONE_TO_TWO, LinkRule::Cut { kind: Some(MessageKind::RequestVote) }));
     one.send_to(N2);
     let message = Message::RequestVoteReply { granted: true };
@@ -494,7 +497,7 @@ async fn link_cut_can_target_one_message_kind() {
 
 #[tokio::test]
 async fn delay_and_duplication_faults_apply_over_tcp() {
-    let (_book, mut one, mut two, _three) = three().await;
+    let (_book, mut one, mut two, _three) = three_connected_nodes().await;
     let mut rules = rules_with(ONE_TO_TWO, LinkRule::Delay { delay_us: 300_000, jitter_us: 0 });
     rules.set(ONE_TO_TWO, LinkRule::Duplicate { per_million: 1_000_000 });
     one.peers.set_rules(rules);
@@ -532,14 +535,14 @@ fn add_four() -> MemberChange {
 }
 
 /// Starts a node with no `--peers`, as when it joins a cluster.
-async fn newcomer(book: &AddressBook) -> Endpoint {
+async fn joining_node(book: &AddressBook) -> Endpoint {
     Endpoint::open(book, TcpSpec { peers: BTreeMap::new(), ..spec(book.clone(), N4) }).await
 }
 
 #[tokio::test]
 async fn added_node_connects_to_members_lacking_the_new_configuration() {
-    let (book, mut one, mut two, _three) = three().await;
-    let mut four = newcomer(&book).await;
+    let (book, mut one, mut two, _three) = three_connected_nodes().await;
+    let mut four = joining_node(&book).await;
     let four_members = changed(7, &[add_four()]);
     // n1 is the leader and has the configuration entry, but n2 does not have it yet.
     one.peers.apply_configuration(&four_members);
@@ -556,7 +559,7 @@ async fn added_node_connects_to_members_lacking_the_new_configuration() {
 
 #[tokio::test]
 async fn node_outside_configuration_is_refused() {
-    let (book, mut one, _two, _three) = three().await;
+    let (book, mut one, _two, _three) = three_connected_nodes().await;
     one.peers.apply_configuration(&Configuration::first(3));
     let mut stranger = Endpoint::open(&book, spec(book.clone(), N4)).await;
     stranger.peers.apply_configuration(&Configuration::first(3));
@@ -570,18 +573,18 @@ async fn node_outside_configuration_is_refused() {
 
 #[tokio::test]
 async fn removed_member_can_still_connect_to_peers() {
-    let left = changed(9, &[MemberChange::Remove(N3)]);
+    let without_three = changed(9, &[MemberChange::Remove(N3)]);
     // The removed node may have the removal entry in its log without knowing that the entry is
     // committed.
-    for configuration_of_removed in [Configuration::first(3), left.clone()] {
-        let (book, mut one, two, mut three) = three().await;
-        one.peers.apply_configuration(&left);
+    for configuration_of_removed in [Configuration::first(3), without_three.clone()] {
+        let (book, mut one, two, mut three) = three_connected_nodes().await;
+        one.peers.apply_configuration(&without_three);
         wait_for_delivery(&mut one, &mut three).await;
         drop((one, two));
         // Restart n1 without n3 among its peers, as if it had long since forgotten n3.
         let peers = [N1, N2].map(|id| (id, id.to_string())).into();
         let mut one = Endpoint::start(&book, TcpSpec { peers, ..spec(book.clone(), N1) }, Epoch(2)).await;
-        one.peers.apply_configuration(&left);
+        one.peers.apply_configuration(&without_three);
         three.peers.apply_configuration(&configuration_of_removed);
         wait_for_delivery(&mut three, &mut one).await;
         wait_for_delivery(&mut one, &mut three).await;
@@ -589,7 +592,7 @@ async fn removed_member_can_still_connect_to_peers() {
 }
 
 #[tokio::test]
-async fn peer_version_is_known_while_connected() {
+async fn peer_protocol_version_is_reported_only_while_connected() {
     let book = AddressBook::default();
     let one = Endpoint::plain(&book, N1).await;
     assert_eq!(one.peers.versions(), BTreeMap::new());
@@ -621,7 +624,7 @@ async fn peer_version_too_old_to_read_log_is_refused() {
 
 #[tokio::test]
 async fn moved_node_is_dialed_at_new_address() {
-    let (book, mut one, _two, three) = three().await;
+    let (book, mut one, _two, three) = three_connected_nodes().await;
     drop(three);
     let moved = open(spec(book.clone(), N3)).await.unwrap();
     book.put("elsewhere", moved.address());
@@ -633,11 +636,11 @@ async fn moved_node_is_dialed_at_new_address() {
 }
 
 #[tokio::test]
-async fn probes_detect_cut_links_and_skip_older_protocol_versions() {
-    let (_book, one, two, three) = three().await;
-    let link = |end: &Endpoint, peer| end.peers.probed().into_iter().find(|link| link.peer == peer);
-    let knows = |end: &Endpoint, peer| link(end, peer).is_some_and(|link| link.round_trip_us.is_some());
-    until_async("all are measured", || knows(&one, N2) && knows(&two, N1) && knows(&three, N1)).await;
+async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
+    let (_book, one, two, three) = three_connected_nodes().await;
+    let link = |endpoint: &Endpoint, peer| endpoint.peers.probed().into_iter().find(|link| link.peer == peer);
+    let is_measured = |endpoint: &Endpoint, peer| link(endpoint, peer).is_some_and(|link| link.round_trip_us.is_some());
+    until_async("all are measured", || is_measured(&one, N2) && is_measured(&two, N1) && is_measured(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");
 

@@ -79,7 +79,7 @@ async fn peer_port_rejects_certificates_of_other_cas_and_nodes() {
     let mut stranger = Endpoint::open(&book, tls_spec(&book, N2, load(&other, "n2"))).await;
     until_async("the stranger fails to connect", || {
         stranger.send_to(N1);
-        stranger.peers.view()[0].connect_error.as_deref().is_some_and(|why| why.contains("not signed by a CA"))
+        stranger.peers.view()[0].connect_error.as_deref().is_some_and(|error| error.contains("not signed by a CA"))
     })
     .await;
     until_async("n1 fails to connect", || one.peers.view()[0].connect_error.is_some()).await;
@@ -130,8 +130,8 @@ async fn console_certificate_is_optional_but_verified() {
     let other = generate_certs();
     let node = load(&dir, "n1");
     for console in [Tls::trusting(&file(&dir, "ca.pem")).unwrap(), load(&dir, "n3")] {
-        let (dialled, accepted) = pair().await;
-        let (console, node) = tokio::join!(console.connect(dialled), node.accept_console(accepted));
+        let (dialed, accepted) = pair().await;
+        let (console, node) = tokio::join!(console.connect(dialed), node.accept_console(accepted));
         let (mut console, name) = console.unwrap();
         let mut node = node.unwrap();
         assert!(name.is(N1) && !name.is(N2));
@@ -142,18 +142,18 @@ async fn console_certificate_is_optional_but_verified() {
         assert_eq!(&received, b"hello");
     }
     // The console rejects a node whose CA it does not trust.
-    let (dialled, accepted) = pair().await;
+    let (dialed, accepted) = pair().await;
     let stranger = Tls::trusting(&file(&other, "ca.pem")).unwrap();
-    let (console, _) = tokio::join!(stranger.connect(dialled), node.accept_console(accepted));
+    let (console, _) = tokio::join!(stranger.connect(dialed), node.accept_console(accepted));
     assert!(console.is_err());
     // The node rejects a console certificate from an untrusted CA, though the console may only
     // notice after the handshake.
-    let (dialled, accepted) = pair().await;
+    let (dialed, accepted) = pair().await;
     let mixed = Tls::load(&file(&dir, "ca.pem"), &file(&other, "n3.pem"), &file(&other, "n3.key")).unwrap();
-    let (_, node) = tokio::join!(mixed.connect(dialled), node.accept_console(accepted));
+    let (_, node) = tokio::join!(mixed.connect(dialed), node.accept_console(accepted));
     assert!(node.is_err());
-    let (dialled, _) = pair().await;
-    assert!(Tls::trusting(&file(&dir, "ca.pem")).unwrap().accept_peer(dialled).await.is_err());
+    let (dialed, _) = pair().await;
+    assert!(Tls::trusting(&file(&dir, "ca.pem")).unwrap().accept_peer(dialed).await.is_err());
 }
 
 #[test]

@@ -14,12 +14,12 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::model::{OwnReport, RunState};
 use crate::node::driver::Report;
-use crate::node::histogram::Histogram;
+use crate::node::meters::Histogram;
 use crate::raft::{NodeId, Role, TICK_US};
 use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::NodeState;
 use crate::server::host::service::HostedNode;
-use crate::transport::expiry::Expiry;
+use crate::transport::certificate::Expiry;
 
 /// The prefix of all metric names.
 const PREFIX: &str = "raft_tui";

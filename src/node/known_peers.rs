@@ -1,5 +1,5 @@
-//! Implements the transport's `KnownPeers` trait with a file in the node's store. A peer only
-//! counts as known once its identity is durable.
+//! Saves the identities of a node's peers in a file in its data directory, on behalf of the TCP
+//! transport. A peer counts as recorded only after that file has been synced.
 
 use std::collections::BTreeSet;
 
