@@ -15,6 +15,8 @@ pub(crate) mod node_dirs;
 pub(crate) mod scripted;
 #[path = "../tests/it/support/second_machine.rs"]
 pub(crate) mod second_machine;
+#[path = "../tests/it/support/turmoil_net.rs"]
+pub(crate) mod turmoil_net;
 #[path = "../tests/it/support/views.rs"]
 pub(crate) mod views;
 #[path = "../tests/it/support/wait.rs"]

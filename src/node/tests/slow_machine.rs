@@ -2,15 +2,15 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use crate::machine::ReplicatedState;
 use crate::node::{Applier, ClientOutcome, FrozenState, Node, NodeInput, NodeOutput};
+use crate::raft::tests::messages::{append, snapshot, snapshot_chunk};
 use crate::raft::{
     Configuration, Envelope, Epoch, Index, Message, MessageKind, NodeId, Options, Raft, Recovered, Role, TICK_US, Term,
     Ticket,
 };
-use bytes::Bytes;
-
-use crate::raft::tests::messages::{append, snapshot, snapshot_chunk};
 use crate::support::second_machine::{Ledger, at};
 
 /// The number of ticks that a state machine takes for one command or query.

@@ -2,6 +2,8 @@
 
 use std::sync::mpsc::{Receiver, sync_channel};
 
+use bytes::Bytes;
+
 use crate::check::trace::json::{base64, from_base64};
 use crate::check::trace::{Json, TraceLine, TraceRecord, command_hash, message};
 use crate::machine::ReplicatedState;
@@ -10,13 +12,11 @@ use crate::node::tracer::{TraceSink, Tracer};
 use crate::node::{Node, NodeInput, NodeOutput};
 use crate::raft::event::StepDownReason;
 use crate::raft::message::{AppendEntries, AppendEntriesReply, AppendOutcome};
+use crate::raft::tests::cores::n;
 use crate::raft::{
     Configuration, Digest, Entry, EntryKind, Envelope, Epoch, HardState, Index, LogPosition, Message, NodeId, Options,
     Raft, Recovered, SyncPoint, Term, Ticket,
 };
-use bytes::Bytes;
-
-use crate::raft::tests::cores::n;
 
 fn text(json: &Json) -> String {
     serde_json::to_string(json).unwrap()

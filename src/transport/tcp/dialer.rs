@@ -274,7 +274,9 @@ async fn dial(
         Ok(Ok(wire)) => wire,
         Ok(Err(error)) => return Err(Disconnect::Failed(format!("connecting to {peer_address}: {error}"))),
         Err(_) => {
-            return Err(Disconnect::Failed(format!("connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}")));
+            return Err(Disconnect::Failed(format!(
+                "connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}"
+            )));
         }
     };
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {

@@ -28,7 +28,7 @@ const VIOLATION_BYTES_MAX: usize = 160;
 const HALTED_BYTES_MAX: usize = 240;
 
 /// The maximum encoded size in bytes, chosen so that the longest hello still fits in its frame.
-const BYTES_MAX: usize = 560;
+pub(crate) const BYTES_MAX: usize = 560;
 
 /// Identifies one start of a node in few bytes: the start count, and the low 32 bits of the random
 /// boot id. That is enough to tell two starts apart.

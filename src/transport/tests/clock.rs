@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::transport::clock::{ClockRate, ClusterClock};
 use tokio::time::{Instant, advance, timeout};
+
+use crate::transport::clock::{ClockRate, ClusterClock};
 
 async fn advance_ms(ms: u64) {
     advance(Duration::from_millis(ms)).await;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use proptest::prelude::*;
+
 use crate::raft::{MessageKind, NodeId};
 use crate::transport::faults::{DropReason, Fate, Faults, LinkRule, Links, Rules};
-use proptest::prelude::*;
 
 const NODES: u64 = 4;
 
@@ -40,6 +41,7 @@ fn rule() -> impl Strategy<Value = LinkRule> {
         (time.clone(), time).prop_map(|(delay_us, jitter_us)| LinkRule::Delay { delay_us, jitter_us }),
         chance.clone().prop_map(|per_million| LinkRule::Loss { per_million }),
         chance.clone().prop_map(|per_million| LinkRule::Duplicate { per_million }),
+        chance.clone().prop_map(|per_million| LinkRule::Corrupt { per_million }),
         chance.prop_map(|per_million| LinkRule::Reorder { per_million }),
     ]
 }

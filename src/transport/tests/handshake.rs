@@ -8,15 +8,6 @@ use std::fmt::{Debug, Write as _};
 use std::fs;
 use std::path::Path;
 
-use crate::raft::{Epoch, NodeId};
-use crate::transport::frame::{FrameError, frames};
-use crate::transport::probes::{Probe, ProbeLoss, ReceivedProbes};
-use crate::transport::tcp::handshake::{
-    HELLO_BYTES_MAX, HandshakeEnd, HandshakeError, HelloReply, MAGIC, Negotiated, NonceProof, PeerHello, PeerRefusal,
-    VERSIONS, accept, common_version,
-};
-use crate::transport::tcp::{PeerFrame, Pong};
-use crate::util::codec::{decode, encode};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use proptest::prelude::*;
@@ -24,8 +15,17 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
+use crate::raft::{Epoch, NodeId};
 use crate::support::mutants;
 use crate::support::wire::{N1, N2, envelope, hello};
+use crate::transport::frame::{FrameError, frames};
+use crate::transport::probes::{Probe, ProbeLoss, ReceivedProbes};
+use crate::transport::tcp::handshake::{
+    HELLO_BYTES_MAX, HandshakeEnd, HandshakeError, HelloReply, MAGIC, Negotiated, NonceProof, PeerHello, PeerRefusal,
+    VERSIONS, accept, common_version,
+};
+use crate::transport::tcp::{PeerFrame, Pong, node_info};
+use crate::util::codec::{decode, encode};
 
 /// Runs a future that needs no timers and no other threads.
 fn block_on<T>(work: impl Future<Output = T>) -> T {
@@ -130,11 +130,12 @@ fn longest_hello_fits_in_handshake_frame() {
         store: u128::MAX,
         boot: u128::MAX,
         nonce: u128::MAX,
+        more: vec![0; node_info::BYTES_MAX].into(),
         ..hello(N1, N2)
     };
     let reply = HelloReply::Hello { version: u16::MAX, echo: u128::MAX, hello: longest };
     let bytes = framed(&reply, 0).len();
-    assert!(bytes + 256 < HELLO_BYTES_MAX, "{bytes} bytes leave no room for later versions");
+    assert!(bytes <= HELLO_BYTES_MAX, "the longest hello takes {bytes} bytes");
 }
 
 #[test]

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use tokio::sync::mpsc::error::TryRecvError;
+use tokio::time::{Instant, advance, sleep};
+
 use crate::raft::{Envelope, Epoch, LogPosition, Message, MessageKind, NodeId, Term};
 use crate::transport::Link;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::mesh::{Counts, Mesh};
-use tokio::sync::mpsc::error::TryRecvError;
-use tokio::time::{Instant, advance, sleep};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);

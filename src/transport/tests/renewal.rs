@@ -7,21 +7,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+
 use crate::cli::Exit;
 use crate::cli::certs::{self, CertsArguments};
 use crate::raft::NodeId;
 use crate::server::control::client::{Connection, ConnectionSpec, ConnectionState};
+use crate::support::authority::Authority;
+use crate::support::scripted;
+use crate::support::wait::until_async;
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, pair, spec, store, wait_for_delivery};
 use crate::transport::certificate::Expiry;
 use crate::transport::net::{Net as _, Tcp};
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::TcpSpec;
 use crate::transport::tls::Tls;
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-
-use crate::support::authority::Authority;
-use crate::support::scripted;
-use crate::support::wait::until_async;
-use crate::support::wire::{AddressBook, Endpoint, N1, N2, pair, spec, store, wait_for_delivery};
 
 const DAY: Duration = Duration::from_hours(24);
 /// An expiry time of 2130-01-02, far beyond the clock of any machine that runs these tests.

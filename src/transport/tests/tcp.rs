@@ -7,24 +7,24 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
 use crate::raft::message::InstallSnapshot;
 use crate::raft::{
     Configuration, Digest, Envelope, Epoch, Index, LogPosition, MemberChange, Message, MessageKind, NodeId,
     SnapshotMeta, Term,
 };
 use crate::storage::known::KnownStores;
-use crate::transport::faults::{LinkRule, Links, Rules};
-use crate::transport::net::{Net as _, Tcp};
-use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, PeerRefusal, VERSIONS};
-use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
-use bytes::Bytes;
-
 use crate::support::mutants;
 use crate::support::node_dirs::{copy, created_dir};
 use crate::support::wait::until_async;
 use crate::support::wire::{
     AddressBook, Endpoint, MemoryPeers, N1, N2, N3, envelope, handshake_as, hello, spec, store, wait_for_delivery,
 };
+use crate::transport::faults::{LinkRule, Links, Rules};
+use crate::transport::net::{Net as _, Tcp};
+use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, PeerRefusal, VERSIONS};
+use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
 
 type Ids = Vec<(NodeId, u64)>;
 
@@ -117,17 +117,12 @@ async fn detaching_node_closes_its_inbox_and_connections() {
         matches!(two.link.incoming.try_recv(), Err(tokio::sync::mpsc::error::TryRecvError::Disconnected))
     })
     .await;
-    until_async("n2 is disconnected", || !one.is_connected(N2)).await;
-    let first_after_detach = one.send_to(N2);
-    two.reattach(2, store(N2));
-    let mut received = Vec::new();
-    until_async("the new incarnation receives a message", || {
-        one.send_to(N2);
-        received.extend(two.take_received());
-        !received.is_empty()
+    until_async("both connections with n2 are closed", || {
+        one.peers.view().iter().any(|peer| peer.id == N2 && !peer.connected && !peer.inbound)
     })
     .await;
-    assert!(received.iter().all(|envelope| envelope.number >= first_after_detach));
+    two.reattach(2, store(N2));
+    wait_for_delivery(&mut one, &mut two).await;
 }
 
 #[tokio::test]

@@ -6,15 +6,15 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::cli::Exit;
-use crate::cli::certs::{self, CertsArguments};
-use crate::transport::tcp::TcpSpec;
-use crate::transport::tls::{Tls, TlsError};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use crate::cli::Exit;
+use crate::cli::certs::{self, CertsArguments};
 use crate::support::wait::until_async;
 use crate::support::wire::{AddressBook, Endpoint, N1, N2, pair, spec, wait_for_delivery};
+use crate::transport::tcp::TcpSpec;
+use crate::transport::tls::{Tls, TlsError};
 
 fn generate_certs() -> TempDir {
     let dir = tempfile::tempdir().unwrap();

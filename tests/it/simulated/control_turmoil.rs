@@ -14,8 +14,8 @@ use raft_tui::transport::net::Net as _;
 use tokio::time::sleep;
 use turmoil::{Builder, Sim};
 
-use super::wire_turmoil::{Simulated, until};
 use crate::support::consoles::{BOTH_KEYS, Console, FakeNode, Greeting, cut, lock, server, token, tokens};
+use crate::support::turmoil_net::{Simulated, until};
 
 /// Session of the console, over all its connections.
 const SESSION: u128 = 77;

@@ -2,7 +2,6 @@
 
 mod board;
 mod control_turmoil;
-mod copied_dirs;
 mod drills;
 mod elections;
 mod exact;
@@ -14,7 +13,6 @@ mod session;
 mod stalls;
 mod swarm;
 mod watched;
-mod wire_turmoil;
 
 use raft_tui::sim::{Limits, Profile, RunPlan, RunReport, World};
 

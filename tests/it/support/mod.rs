@@ -52,6 +52,7 @@ pub mod syncs;
 pub mod terminal;
 pub mod trace_checker;
 pub mod trio;
+pub mod turmoil_net;
 pub mod unplugged;
 pub mod views;
 pub mod wait;

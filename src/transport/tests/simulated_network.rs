@@ -8,47 +8,19 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_tui::raft::{Epoch, NodeId};
-use raft_tui::transport::frame::frames;
-use raft_tui::transport::net::{BoxFuture, Listener, Net, Wire};
-use raft_tui::transport::probes::LinkMeasurements;
-use raft_tui::transport::tcp::handshake::{HELLO_BYTES_MAX, Negotiated, PeerHello, PeerRefusal, VERSIONS, accept};
-use raft_tui::transport::tcp::{PeerFrame, PeerView, Pong, QUEUE_MESSAGES_MAX, TcpSpec, open};
 use tokio::time::{Instant, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 use turmoil::{Builder, Sim};
 
+use crate::raft::{Epoch, NodeId};
+use crate::support::turmoil_net::{Simulated, until};
 use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, handshake_as, hello, spec, store};
+use crate::transport::frame::frames;
+use crate::transport::probes::LinkMeasurements;
+use crate::transport::tcp::handshake::{HELLO_BYTES_MAX, Negotiated, PeerHello, PeerRefusal, VERSIONS, accept};
+use crate::transport::tcp::{PeerFrame, PeerView, Pong, QUEUE_MESSAGES_MAX, TcpSpec, open};
 
 pub(super) const PORT: &str = "0.0.0.0:7000";
-
-/// A [`Net`] backed by turmoil's simulated network.
-pub(super) struct Simulated;
-
-impl Net for Simulated {
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Wire>> {
-        Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as Wire) })
-    }
-
-    fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
-        Box::pin(async move { Ok(Box::new(SimulatedListener(TcpListener::bind(address).await?)) as Box<dyn Listener>) })
-    }
-}
-
-struct SimulatedListener(TcpListener);
-
-impl Listener for SimulatedListener {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Wire, std::net::SocketAddr)>> {
-        Box::pin(async move {
-            let (stream, from) = self.0.accept().await?;
-            Ok((Box::new(stream) as Wire, from))
-        })
-    }
-
-    fn address(&self) -> std::net::SocketAddr {
-        self.0.local_addr().expect("the listener should be bound")
-    }
-}
 
 /// The observations of a simulated host, shared with the test.
 #[derive(Default)]
@@ -104,16 +76,16 @@ pub(super) fn simulation(seed: u64) -> Sim<'static> {
         .build()
 }
 
-/// Adds a host that messages all nodes every `interval_ms`. Each restart is a new incarnation.
+/// Adds a simulated node that sends a message to every node each `interval_ms` milliseconds.
 pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Arc<Observations> {
-    let seen = Arc::new(Observations::default());
+    let observations = Arc::new(Observations::default());
     let known = Arc::new(MemoryPeers::default());
-    let shared = Arc::clone(&seen);
+    let shared = Arc::clone(&observations);
     sim.host(node.to_string(), move || {
-        let seen = Arc::clone(&seen);
+        let observations = Arc::clone(&observations);
         let known = Arc::clone(&known);
         async move {
-            let epoch = Epoch(seen.incarnations.fetch_add(1, Relaxed) + 1);
+            let epoch = Epoch(observations.incarnations.fetch_add(1, Relaxed) + 1);
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
             let listen = PORT.to_owned();
             let peers = open(TcpSpec { listen, peers, known, ..spec(Simulated, node) }).await?;
@@ -124,27 +96,17 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Ar
                     link.send(envelope(node, to, epoch, number));
                 }
                 while let Ok(envelope) = link.incoming.try_recv() {
-                    let mut received = seen.received.lock().unwrap();
+                    let mut received = observations.received.lock().unwrap();
                     received.entry(envelope.from).or_default().push((envelope.epoch, envelope.number));
                 }
-                *seen.view.lock().unwrap() = peers.view();
-                *seen.alarms.lock().unwrap() = peers.alarms();
-                *seen.probed.lock().unwrap() = peers.probed();
+                *observations.view.lock().unwrap() = peers.view();
+                *observations.alarms.lock().unwrap() = peers.alarms();
+                *observations.probed.lock().unwrap() = peers.probed();
             }
             Ok(())
         }
     });
     shared
-}
-
-/// Runs the simulation until a condition holds, and returns the simulated time that this took.
-pub(super) fn until(sim: &mut Sim<'static>, seconds: u64, what: &str, mut holds: impl FnMut() -> bool) -> Duration {
-    let started = sim.elapsed();
-    while !holds() {
-        sim.step().unwrap();
-        assert!(sim.elapsed().saturating_sub(started) < Duration::from_secs(seconds), "{what}: not in {seconds} s");
-    }
-    sim.elapsed().saturating_sub(started)
 }
 
 pub(super) fn run_for(sim: &mut Sim<'static>, seconds: u64) {
@@ -155,7 +117,7 @@ pub(super) fn run_for(sim: &mut Sim<'static>, seconds: u64) {
 }
 
 #[test]
-fn crashed_host_reconnects_as_new_incarnation() {
+fn crashed_node_reconnects_after_restart() {
     let mut sim = simulation(7);
     let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 20));
     until(&mut sim, 5, "messages arrive", || one.count(N2) > 0 && two.count(N1) > 0 && one.count(N3) > 0);
@@ -199,7 +161,7 @@ fn connections_recover_after_partition() {
 }
 
 #[test]
-fn silent_connection_is_closed_and_discarded() {
+fn silent_connection_is_closed_and_its_late_data_ignored() {
     let mut sim = simulation(7);
     let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 20));
     until(&mut sim, 5, "messages arrive", || one.count(N2) > 0 && two.count(N1) > 0);
@@ -221,7 +183,7 @@ fn silent_connection_is_closed_and_discarded() {
 
 #[test]
 #[ignore = "slow"]
-fn stalled_reader_is_disconnected() {
+fn peer_that_stops_reading_is_disconnected() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 1);
     let three = node(&mut sim, N3, 20);
@@ -298,7 +260,7 @@ fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Resu
 }
 
 #[test]
-fn newer_dialer_negotiates_common_version() {
+fn peer_on_newer_release_negotiates_common_protocol_version() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     let result = dialer(&mut sim, (1, 9));
@@ -307,7 +269,7 @@ fn newer_dialer_negotiates_common_version() {
 }
 
 #[test]
-fn dialer_without_common_version_is_refused() {
+fn incoming_peer_with_incompatible_version_is_refused() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     let result = dialer(&mut sim, NEWER);
@@ -319,7 +281,7 @@ fn dialer_without_common_version_is_refused() {
 }
 
 #[test]
-fn acceptor_without_common_version_raises_alarm() {
+fn dialing_peer_with_incompatible_version_raises_alarm() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     sim.host("n2", || async {
@@ -343,7 +305,7 @@ fn acceptor_without_common_version_raises_alarm() {
 }
 
 #[test]
-fn handshake_with_silent_acceptor_times_out() {
+fn handshake_with_silent_peer_times_out() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     let closed = Arc::new(Mutex::new(None));
@@ -370,10 +332,13 @@ fn handshake_with_silent_acceptor_times_out() {
 fn probes_detect_only_the_partitioned_link() {
     let mut sim = simulation(7);
     let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 50));
-    let lost = |seen: &Observations, peer| seen.probed(peer).map_or(0, |link| link.lost_from.lost);
-    let is_measured =
-        |seen: &Observations| [N1, N2, N3].iter().filter_map(|id| seen.probed(*id)?.round_trip_us).count() == 2;
-    until(&mut sim, 30, "all are measured", || [&one, &two, &three].into_iter().all(|seen| is_measured(seen)));
+    let lost = |observations: &Observations, peer| observations.probed(peer).map_or(0, |link| link.lost_from.lost);
+    let is_measured = |observations: &Observations| {
+        [N1, N2, N3].iter().filter_map(|id| observations.probed(*id)?.round_trip_us).count() == 2
+    };
+    until(&mut sim, 30, "all are measured", || {
+        [&one, &two, &three].into_iter().all(|observations| is_measured(observations))
+    });
     let before = (lost(&one, N3), lost(&two, N3));
     sim.partition("n1", "n2");
     until(&mut sim, 30, "both nodes see lost probes", || lost(&one, N2) >= 5 && lost(&two, N1) >= 5);

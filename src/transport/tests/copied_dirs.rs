@@ -1,25 +1,27 @@
-//! Tests that a node which has seen a newer incarnation of a peer accepts no messages from an older
-//! copy of that peer's data directory. The directory is restored or wiped at random while hosts
-//! crash and links are cut. The real transport runs in virtual time.
+//! Tests that peers reject messages from a node that runs on an outdated copy of its data
+//! directory. The directory is restored or wiped at random while hosts crash and links are cut. The
+//! real transport runs in virtual time.
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_tui::raft::rng::Rng;
-use raft_tui::raft::{Epoch, Incarnation};
-use raft_tui::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers, TcpSpec, open};
 use tokio::time::sleep;
 use turmoil::Sim;
 
-use super::wire_turmoil::{Observations, PORT, Simulated, node, run_for, simulation};
+use super::simulated_network::{Observations, PORT, node, run_for, simulation};
+use crate::raft::rng::Rng;
+use crate::raft::{Epoch, Incarnation};
+use crate::support::turmoil_net::Simulated;
 use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, spec};
+use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers, TcpSpec, open};
 
-/// Each start gets this many message numbers, so that a message's number identifies its start.
+/// Each run of node 2 numbers its messages from its own range of this size, so that receivers can
+/// tell which run sent a message.
 const MESSAGES_PER_START: u64 = 1_000_000;
 
-/// The contents of a data directory: its store id and its incarnations.
+/// A simulated data directory: its store id, and a record of each time that a node started on it.
 #[derive(Clone, Debug)]
 struct DataDir {
     store: u128,
@@ -30,22 +32,23 @@ struct DataDir {
 #[derive(Debug)]
 struct Disk {
     dir: DataDir,
-    /// For each start, the numbers of all starts recorded in its directory, including itself.
-    known: BTreeMap<u64, BTreeSet<u64>>,
+    /// Maps each run of the node to the runs that its data directory had recorded by then,
+    /// including that run itself.
+    histories: BTreeMap<u64, BTreeSet<u64>>,
 }
 
 impl Disk {
     /// Records a new start on the current directory, and returns the start's number.
     fn start(&mut self) -> u64 {
-        let number = self.known.len() as u64 + 1;
+        let number = self.histories.len() as u64 + 1;
         let epoch = self.dir.starts.last().map_or(1, |last| last.epoch.0 + 1);
         self.dir.starts.push(Incarnation { epoch: Epoch(epoch), boot: u128::from(number) });
-        self.known.insert(number, self.dir.starts.iter().map(|start| start.boot as u64).collect());
+        self.histories.insert(number, self.dir.starts.iter().map(|start| start.boot as u64).collect());
         number
     }
 }
 
-/// An in-memory record of known peers, with a fixed list of the node's own incarnations.
+/// An in-memory record of peer identities, with a fixed history of the node's own starts.
 struct KnownWithStarts {
     peers: MemoryPeers,
     starts: Vec<Incarnation>,
@@ -66,7 +69,7 @@ impl KnownPeers for KnownWithStarts {
 }
 
 /// Adds node 2 to the simulation, running on the given disk.
-fn on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
+fn add_node_on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
     let disk = Arc::clone(disk);
     sim.host(N2.to_string(), move || {
         let disk = Arc::clone(&disk);
@@ -89,16 +92,16 @@ fn on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
     });
 }
 
-/// Returns the starts of node 2 from which messages were received, in order.
-fn received(seen: &Observations) -> Vec<u64> {
-    let received = seen.received.lock().unwrap();
+/// Returns which runs of node 2 have delivered messages to this observer, in order.
+fn received(observations: &Observations) -> Vec<u64> {
+    let received = observations.received.lock().unwrap();
     let mut starts: Vec<u64> =
         received.get(&N2).into_iter().flatten().map(|(_, number)| number / MESSAGES_PER_START).collect();
     starts.dedup();
     starts
 }
 
-/// Counts the starts that were accepted after another, and those refused as an outdated copy.
+/// Counts how often peers accepted a restarted node, and how often they refused it as outdated.
 #[derive(Debug, Default)]
 struct Tally {
     accepted: usize,
@@ -108,21 +111,24 @@ struct Tally {
 fn run(seed: u64, tally: &mut Tally) {
     let mut rng = Rng::new(seed);
     let mut sim = simulation(seed);
-    let ends = [node(&mut sim, N1, 50), node(&mut sim, N3, 50)];
+    let observers = [node(&mut sim, N1, 50), node(&mut sim, N3, 50)];
     let dir = DataDir { store: 1, starts: Vec::new() };
-    let disk = Arc::new(Mutex::new(Disk { dir, known: BTreeMap::new() }));
-    on_disk(&mut sim, &disk);
+    let disk = Arc::new(Mutex::new(Disk { dir, histories: BTreeMap::new() }));
+    add_node_on_disk(&mut sim, &disk);
     let mut copies = Vec::new();
     for _ in 0..12 {
         run_for(&mut sim, 1 + rng.below(8));
-        for (end, name) in ends.iter().zip(["n1", "n3"]) {
-            let starts = received(end);
-            let known = disk.lock().unwrap().known.clone();
-            for two in starts.windows(2) {
-                assert!(known[&two[1]].contains(&two[0]), "seed {seed}: {name} received {starts:?} of {known:?}");
+        for (observer, name) in observers.iter().zip(["n1", "n3"]) {
+            let starts = received(observer);
+            let histories = disk.lock().unwrap().histories.clone();
+            for pair in starts.windows(2) {
+                assert!(
+                    histories[&pair[1]].contains(&pair[0]),
+                    "seed {seed}: {name} received {starts:?} of {histories:?}"
+                );
             }
             tally.refused +=
-                usize::from(starts.last().is_some_and(|last| !known.last_key_value().unwrap().1.contains(last)));
+                usize::from(starts.last().is_some_and(|last| !histories.last_key_value().unwrap().1.contains(last)));
             match rng.below(6) {
                 0 => sim.partition("n2", name),
                 1 => sim.bounce(name),
@@ -135,7 +141,8 @@ fn run(seed: u64, tally: &mut Tally) {
             0..=2 => copies.push(disk.dir.clone()),
             3..=5 if !copies.is_empty() => {
                 disk.dir = copies[rng.below(copies.len() as u64) as usize].clone();
-                // A copy that is restarted often enough catches up with the original's epoch.
+                // Restart the old copy a few times, so that its epoch (start count) can overtake
+                // the original's.
                 for _ in 0..rng.below(4) {
                     disk.start();
                 }
@@ -146,12 +153,12 @@ fn run(seed: u64, tally: &mut Tally) {
         drop(disk);
         sim.bounce("n2");
     }
-    tally.accepted += ends.iter().map(|end| received(end).len().saturating_sub(1)).sum::<usize>();
+    tally.accepted += observers.iter().map(|observer| received(observer).len().saturating_sub(1)).sum::<usize>();
 }
 
 #[test]
 #[ignore = "slow"]
-fn older_directory_copy_is_never_accepted() {
+fn peers_never_accept_an_outdated_copy_of_a_data_directory() {
     let mut tally = Tally::default();
     for seed in 0..8 {
         run(seed, &mut tally);

@@ -7,27 +7,27 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use raft_tui::raft::{Epoch, NodeId};
-use raft_tui::transport::net::{Net as _, Tcp, Wire};
-use raft_tui::transport::tcp::handshake::{HELLO_BYTES_MAX, PeerHello};
-use raft_tui::transport::tcp::{FRAME_BYTES_MAX, HANDSHAKE_LIMITS, PeerFrame, open};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
+use crate::raft::{Epoch, NodeId};
 use crate::support::mutants;
-use crate::support::require::{Need, require};
 use crate::support::wait::until_async;
-use crate::support::wire::{AddressBook, Endpoint, N1, N2, N3, envelope, handshake_as, hello, spec, wait_for_delivery};
+use crate::support::wire::{AddressBook, Endpoint, N1, N2, N3, envelope, handshake_as, hello, wait_for_delivery};
+use crate::transport::net::{Net as _, Tcp, Wire};
+use crate::transport::tcp::handshake::{HELLO_BYTES_MAX, PeerHello};
+use crate::transport::tcp::{FRAME_BYTES_MAX, HANDSHAKE_LIMITS, PeerFrame};
 
-/// Messages that must be rejected are numbered from here, far above any legitimate message.
-const BAD: u64 = 1 << 40;
+/// The first sequence number for messages that the node must reject. Valid messages have much lower
+/// numbers.
+const INVALID: u64 = 1 << 40;
 
 /// The timeout for a connection to close. It is generous because the machine may be busy.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn dial(end: &Endpoint) -> TcpStream {
-    TcpStream::connect(end.peers.address()).await.unwrap()
+async fn dial(endpoint: &Endpoint) -> TcpStream {
+    TcpStream::connect(endpoint.peers.address()).await.unwrap()
 }
 
 /// Waits for the other side to close the connection, and returns how long that took.
@@ -41,7 +41,7 @@ async fn wait_for_close(stream: &mut (impl AsyncRead + Unpin)) -> Duration {
 }
 
 /// Returns two nodes that are connected in both directions.
-async fn pair() -> (Endpoint, Endpoint) {
+async fn connected_pair() -> (Endpoint, Endpoint) {
     let book = AddressBook::default();
     let mut one = Endpoint::plain(&book, N1).await;
     let mut two = Endpoint::plain(&book, N2).await;
@@ -51,23 +51,23 @@ async fn pair() -> (Endpoint, Endpoint) {
     (one, two)
 }
 
-fn nothing_bad(end: &mut Endpoint) -> bool {
-    end.take_received().iter().all(|envelope| envelope.number < BAD)
+fn received_only_valid(endpoint: &mut Endpoint) -> bool {
+    endpoint.take_received().iter().all(|envelope| envelope.number < INVALID)
 }
 
 /// Asserts that no invalid message was delivered, and that the two nodes still communicate.
 async fn assert_unharmed(mut one: Endpoint, mut two: Endpoint) {
-    assert!(nothing_bad(&mut one), "an invalid message was delivered");
+    assert!(received_only_valid(&mut one), "an invalid message was delivered");
     wait_for_delivery(&mut two, &mut one).await;
     wait_for_delivery(&mut one, &mut two).await;
 }
 
 #[tokio::test]
-async fn garbage_closes_connection() {
-    let (one, two) = pair().await;
+async fn garbage_on_peer_port_closes_connection() {
+    let (one, two) = connected_pair().await;
     for seed in 0..50_u64 {
         let mut stream = dial(&one).await;
-        let garbage: Vec<u8> = (0..5_000_u64).map(|at| (at.wrapping_mul(seed * 2 + 31) >> 3) as u8).collect();
+        let garbage: Vec<u8> = (0..5_000_u64).map(|offset| (offset.wrapping_mul(seed * 2 + 31) >> 3) as u8).collect();
         let _ = stream.write_all(&garbage).await;
         wait_for_close(&mut stream).await;
     }
@@ -78,7 +78,7 @@ async fn garbage_closes_connection() {
 #[tokio::test]
 async fn oversized_length_prefix_closes_connection() {
     mutants::activate_from_env();
-    let (one, two) = pair().await;
+    let (one, two) = connected_pair().await;
     for length in [HELLO_BYTES_MAX as u32 + 1, 1 << 20, u32::MAX] {
         let mut stream = dial(&one).await;
         stream.write_all(&length.to_be_bytes()).await.unwrap();
@@ -97,28 +97,28 @@ async fn oversized_length_prefix_closes_connection() {
 }
 
 #[tokio::test]
-async fn truncated_handshake_changes_nothing() {
-    let (mut one, two) = pair().await;
-    let recording = recorded(&mut one, N3).await;
+async fn truncated_handshake_leaves_peer_state_unchanged() {
+    let (mut one, two) = connected_pair().await;
+    let recording = record_handshake(&mut one, N3).await;
     let before = one.peers.view();
-    for end in [0, 1, 3, 4, 11, 12, 40, recording.len() / 3] {
+    for length in [0, 1, 3, 4, 11, 12, 40, recording.len() / 3] {
         let mut stream = dial(&one).await;
-        stream.write_all(&recording[..end]).await.unwrap();
+        stream.write_all(&recording[..length]).await.unwrap();
         drop(stream);
     }
     sleep(Duration::from_millis(200)).await;
-    let known = |views: &[raft_tui::transport::tcp::PeerView]| {
+    let summarize = |views: &[crate::transport::tcp::PeerView]| {
         views.iter().map(|view| (view.id, view.control.clone(), view.dropped)).collect::<Vec<_>>()
     };
-    assert_eq!(known(&one.peers.view()), known(&before));
+    assert_eq!(summarize(&one.peers.view()), summarize(&before));
     assert!(one.peers.alarms().is_empty());
     assert_unharmed(one, two).await;
 }
 
 #[tokio::test]
 async fn slow_handshake_times_out() {
-    let (mut one, two) = pair().await;
-    let recording = recorded(&mut one, N3).await;
+    let (mut one, two) = connected_pair().await;
+    let recording = record_handshake(&mut one, N3).await;
     let stream = dial(&one).await;
     let started = Instant::now();
     let (mut read, mut write) = stream.into_split();
@@ -142,13 +142,13 @@ async fn slow_handshake_times_out() {
 
 #[tokio::test]
 async fn wrong_checksum_closes_connection() {
-    let (one, two) = pair().await;
+    let (one, two) = connected_pair().await;
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let (mut reader, mut writer, negotiated) = handshake_as(wire, hello(N3, N1)).await.unwrap();
     let before = one.peers.listener().malformed;
     // Using a different seed produces a wrong checksum.
     writer.set_seed(negotiated.seed ^ 1);
-    writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await.unwrap();
+    writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), INVALID))).await.unwrap();
     assert!(!matches!(
         timeout(CLOSE_TIMEOUT, reader.next::<PeerFrame>()).await.expect("the node should close the connection"),
         Ok(Some(_))
@@ -159,19 +159,19 @@ async fn wrong_checksum_closes_connection() {
 
 #[tokio::test]
 async fn forged_message_closes_connection_and_is_counted() {
-    let (one, two) = pair().await;
+    let (one, two) = connected_pair().await;
     let forgeries = [
-        envelope(N2, N1, Epoch(1), BAD),
-        envelope(N3, N2, Epoch(1), BAD),
-        envelope(N3, N1, Epoch(2), BAD),
-        envelope(N1, N1, Epoch(1), BAD),
+        envelope(N2, N1, Epoch(1), INVALID),
+        envelope(N3, N2, Epoch(1), INVALID),
+        envelope(N3, N1, Epoch(2), INVALID),
+        envelope(N1, N1, Epoch(1), INVALID),
     ];
     for (count, forged) in (1..).zip(forgeries) {
         let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
         let (mut reader, mut writer, _) = handshake_as(wire, hello(N3, N1)).await.unwrap();
         writer.send(&PeerFrame::Message(forged)).await.unwrap();
         // Later messages on that connection are not delivered either.
-        let _ = writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD + 1))).await;
+        let _ = writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), INVALID + 1))).await;
         assert!(!matches!(
             timeout(CLOSE_TIMEOUT, reader.next::<PeerFrame>()).await.expect("the node should close the connection"),
             Ok(Some(_))
@@ -186,23 +186,23 @@ async fn forged_message_closes_connection_and_is_counted() {
 
 #[tokio::test]
 async fn replayed_traffic_is_rejected() {
-    let (mut one, two) = pair().await;
-    let recording = recorded(&mut one, N3).await;
+    let (mut one, two) = connected_pair().await;
+    let recording = record_handshake(&mut one, N3).await;
     for _ in 0..3 {
         let mut stream = dial(&one).await;
         let _ = stream.write_all(&recording).await;
         wait_for_close(&mut stream).await;
     }
-    assert!(nothing_bad(&mut one));
+    assert!(received_only_valid(&mut one));
     until_async("n1 raises an alarm", || one.has_alarm("replayed an old handshake of n3")).await;
 
     // Frames of an earlier connection are also rejected after a valid handshake.
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let (_, _, former) = handshake_as(wire, hello(N3, N1)).await.unwrap();
+    let (_, _, earlier) = handshake_as(wire, hello(N3, N1)).await.unwrap();
     let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
     let (mut reader, mut writer, _) = handshake_as(wire, hello(N3, N1)).await.unwrap();
-    writer.set_seed(former.seed);
-    writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await.unwrap();
+    writer.set_seed(earlier.seed);
+    writer.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), INVALID))).await.unwrap();
     assert!(!matches!(
         timeout(CLOSE_TIMEOUT, reader.next::<PeerFrame>()).await.expect("the node should close the connection"),
         Ok(Some(_))
@@ -211,8 +211,8 @@ async fn replayed_traffic_is_rejected() {
 }
 
 #[tokio::test]
-async fn distinct_refusals_raise_one_alarm_each() {
-    let (one, two) = pair().await;
+async fn repeated_handshake_failures_raise_one_alarm_per_cause() {
+    let (one, two) = connected_pair().await;
     for _ in 0..3 {
         for wrong in [PeerHello { cluster: 9, ..hello(N3, N1) }, PeerHello { versions: (7, 9), ..hello(N3, N1) }] {
             let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
@@ -227,8 +227,8 @@ async fn distinct_refusals_raise_one_alarm_each() {
 }
 
 #[tokio::test]
-async fn new_connection_replaces_old_one() {
-    let (mut one, two) = pair().await;
+async fn new_connection_from_peer_closes_its_old_one() {
+    let (mut one, two) = connected_pair().await;
     let wire = || async { Tcp.dial(&one.peers.address().to_string()).await.unwrap() };
     let (mut old_reader, mut old, _) = handshake_as(wire().await, hello(N3, N1)).await.unwrap();
     let (_reader, mut new, _) = handshake_as(wire().await, hello(N3, N1)).await.unwrap();
@@ -239,7 +239,7 @@ async fn new_connection_replaces_old_one() {
         !received.is_empty()
     })
     .await;
-    let _ = old.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), BAD))).await;
+    let _ = old.send(&PeerFrame::Message(envelope(N3, N1, Epoch(1), INVALID))).await;
     assert!(!matches!(
         timeout(CLOSE_TIMEOUT, old_reader.next::<PeerFrame>()).await.expect("the node should close the connection"),
         Ok(Some(_))
@@ -249,8 +249,8 @@ async fn new_connection_replaces_old_one() {
 }
 
 #[tokio::test]
-async fn hello_with_unsafe_control_address_is_refused() {
-    let (one, two) = pair().await;
+async fn handshake_with_unprintable_or_overlong_address_is_refused() {
+    let (one, two) = connected_pair().await;
     for control in ["\u{1b}[2J:1".to_owned(), "x".repeat(256), "a\nb:1".to_owned(), "\u{202e}:1".to_owned()] {
         let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
         assert!(handshake_as(wire, PeerHello { control, ..hello(N3, N1) }).await.is_err());
@@ -259,59 +259,9 @@ async fn hello_with_unsafe_control_address_is_refused() {
     assert_unharmed(one, two).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a high limit of open files"]
-async fn connection_flood_does_not_block_peers() {
-    if !require(&[Need::OpenFiles(2_048), Need::LoopbackRange]) {
-        return;
-    }
-    let book = AddressBook::default();
-    let one = open(spec(book.clone(), N1)).await.unwrap();
-    let address = one.address();
-    book.put("n1", address);
-    let link = one.attach(Epoch(1), 1_000);
-    let mut one = Endpoint { node: N1, epoch: Epoch(1), peers: one, link, number: 0 };
-    // Connect from twenty loopback addresses, always keeping some connections open.
-    let flood = tokio::spawn(async move {
-        let mut streams = std::collections::VecDeque::new();
-        for number in 0..4_000_u32 {
-            let socket = TcpSocket::new_v4().unwrap();
-            let from = std::net::Ipv4Addr::new(127, 0, 0, 1 + (number % 20) as u8);
-            socket.bind((from, 0).into()).unwrap();
-            if let Ok(Ok(stream)) = timeout(Duration::from_secs(2), socket.connect(address)).await {
-                streams.push_back(stream);
-            }
-            if streams.len() > 500 {
-                streams.pop_front();
-            }
-        }
-        streams
-    });
-    let mut peak = 0;
-    until_async("handshakes are evicted", || one.peers.listener().evicted > 50).await;
-    let mut two = Endpoint::plain(&book, N2).await;
-    until_async("a node gets through", || {
-        two.send_to(N1);
-        peak = peak.max(one.peers.listener().handshakes);
-        one.take_received().iter().any(|envelope| envelope.from == N2)
-    })
-    .await;
-    until_async("the flood ends", || {
-        peak = peak.max(one.peers.listener().handshakes);
-        flood.is_finished()
-    })
-    .await;
-    let streams = flood.await.unwrap();
-    assert!(peak <= HANDSHAKE_LIMITS.total, "{peak} handshakes at once");
-    assert!(peak > HANDSHAKE_LIMITS.per_address, "too few concurrent handshakes: {peak}");
-    until_async("all handshakes end", || one.peers.listener().handshakes == 0).await;
-    drop(streams);
-    wait_for_delivery(&mut two, &mut one).await;
-}
-
 #[tokio::test]
 async fn handshakes_are_limited_per_address() {
-    let (one, two) = pair().await;
+    let (one, two) = connected_pair().await;
     let mut streams = Vec::new();
     for _ in 0..40 {
         streams.push(dial(&one).await);
@@ -325,12 +275,12 @@ async fn handshakes_are_limited_per_address() {
 }
 
 /// Records the bytes of a valid handshake by `from`, followed by one message.
-async fn recorded(end: &mut Endpoint, from: NodeId) -> Vec<u8> {
-    let wire = Tcp.dial(&end.peers.address().to_string()).await.unwrap();
+async fn record_handshake(endpoint: &mut Endpoint, from: NodeId) -> Vec<u8> {
+    let wire = Tcp.dial(&endpoint.peers.address().to_string()).await.unwrap();
     let (tap, tapped) = tap(wire);
     let (reader, mut writer, _) = handshake_as(tapped, hello(from, N1)).await.unwrap();
-    writer.send(&PeerFrame::Message(envelope(from, N1, Epoch(1), BAD))).await.unwrap();
-    until_async("the original message is delivered", || !nothing_bad(end)).await;
+    writer.send(&PeerFrame::Message(envelope(from, N1, Epoch(1), INVALID))).await.unwrap();
+    until_async("the original message is delivered", || !received_only_valid(endpoint)).await;
     drop((reader, writer));
     tap.written.lock().unwrap().clone()
 }
