@@ -13,7 +13,6 @@
 mod disk;
 pub mod json;
 mod machine;
-mod observer;
 #[cfg(test)]
 mod tests;
 
@@ -23,12 +22,11 @@ use bytes::Bytes;
 
 pub use disk::{Disk, Stored};
 pub use machine::Machine;
-pub use observer::{Activity, LossReason, Observer};
 
 use crate::raft::{
-    ChangeMembers, Configuration, Effects, Entry, EntryKind, Envelope, EventKind, Index, Input, LogPosition,
-    MemberChange, NodeId, Options, Outcome, Proposal, Raft, Recovered, Send, SnapshotMeta, Status, TICK_US, Ticket,
-    Ticks,
+    ChangeMembers, Configuration, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index, Input, LogPosition,
+    MemberChange, NodeId, Options, Outcome, Persist, Proposal, Raft, Recovered, Send, SnapshotMeta, Status, TICK_US,
+    Ticket, Ticks,
 };
 
 /// The number of deliveries after which [`Cores::stabilize`] gives up.
@@ -581,4 +579,49 @@ impl<O: Observer> Cores<O> {
         }
         (!applied.is_empty()).then_some(Input::Applied(applied))
     }
+}
+
+/// An activity on one node, reported to an [`Observer`].
+#[derive(Clone, Copy, Debug)]
+pub enum Activity<'a> {
+    /// The core is about to process this input, which may be an incoming message.
+    Input(&'a Input),
+    /// All effects of an input have been performed.
+    Settled,
+    /// The core emitted an event.
+    Event(&'a Event),
+    /// The core responded to a client request.
+    Answer(Ticket, &'a Outcome),
+    /// The core requested this write.
+    Write(&'a Persist),
+    /// The node's disk has synced this write.
+    Synced(&'a Persist),
+    /// The node sent this message.
+    Sent(&'a Send),
+    /// A message from the node was lost.
+    Lost(&'a Envelope, LossReason),
+}
+
+/// The reason a message was lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LossReason {
+    /// The message was explicitly dropped.
+    Dropped,
+    /// The link to the receiver is cut.
+    Cut,
+    /// The receiver has crashed.
+    ReceiverCrashed,
+}
+
+/// Receives all activity in a cluster, in order. The implementation for `()` ignores it.
+///
+/// The observer sees each node's state at the time of the activity. For example, when a message is
+/// sent, the observer can check that the write it depends on is already on disk.
+pub trait Observer {
+    /// Reports `activity` on `node`. `nodes` holds the current state of every node.
+    fn observe(&mut self, node: NodeId, activity: Activity<'_>, nodes: &BTreeMap<NodeId, Core>);
+}
+
+impl Observer for () {
+    fn observe(&mut self, _node: NodeId, _activity: Activity<'_>, _nodes: &BTreeMap<NodeId, Core>) {}
 }

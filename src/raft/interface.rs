@@ -12,6 +12,7 @@ use super::configuration::{ChangeRefusal, Configuration, MemberChange};
 use super::entry::{Entry, EntryKind};
 use super::event::{Cause, Event};
 use super::message::{Envelope, SnapshotMeta};
+use super::read::READS_WAITING_MAX;
 use super::transfer::TransferError;
 use super::types::{Digest, Epoch, HardState, Index, LogPosition, NodeId, SyncPoint, Ticket, Ticks};
 use super::versions::VERSION;
@@ -130,6 +131,42 @@ impl Options {
         let range = self.longest_election_timeout_ticks() - self.election_timeout_ticks + 1;
         self.election_timeout_ticks + (range << terms.min(DOUBLINGS_MAX)) - 1
     }
+}
+
+/// Limits that cannot be configured through [`Options`].
+///
+/// Real clusters reach these limits only under heavy load or with a large state. The simulator
+/// lowers them so that its small clusters reach them too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FixedLimits {
+    /// The maximum number of pending reads, applied separately to local clients and to a leader's
+    /// queue.
+    pub(crate) reads_waiting: usize,
+    /// The maximum number of state machine digests to keep.
+    pub(crate) digests: usize,
+    /// The maximum size of the entries retained by `keep_entries`. The log is in memory, and a few
+    /// thousand large commands would take gigabytes.
+    pub(crate) keep_bytes: u64,
+    /// After a snapshot larger than this, the next snapshot is delayed until the log has grown by a
+    /// quarter of the previous snapshot's size.
+    pub(crate) large_snapshot_bytes: u64,
+    /// The minimum size of a follower's flow control window.
+    pub(crate) flow_bytes_min: u64,
+    /// A promotion is refused when its learners make no progress for this long.
+    pub(crate) promotion_stall_ticks: Ticks,
+}
+
+impl FixedLimits {
+    pub(crate) const DEFAULT: Self = Self {
+        reads_waiting: READS_WAITING_MAX,
+        digests: 1024,
+        keep_bytes: 32 << 20,
+        large_snapshot_bytes: 32 << 20,
+        // 64 KiB takes a quarter of a second to send at 2 Mbit/s.
+        flow_bytes_min: 64 << 10,
+        // 30 s, enough to write or restore a large snapshot.
+        promotion_stall_ticks: 3_000,
+    };
 }
 
 /// The position just before the first entry of a log. It advances when the log is compacted.

@@ -122,17 +122,14 @@ mod chunks;
 mod clock;
 mod commit;
 pub mod configuration;
-mod dispute;
+mod divergence;
 mod election;
 pub mod entry;
 pub mod event;
-mod flow;
 pub mod interface;
 mod invariants;
 mod lease;
-mod limits;
 mod log;
-mod members;
 mod membership;
 pub mod message;
 mod progress;
@@ -156,11 +153,11 @@ pub(crate) use chunks::BodyHash;
 pub use configuration::{ChangeRefusal, Configuration, MemberChange};
 pub use entry::{Entry, EntryKind};
 pub use event::{Cause, Event, EventKind};
+pub(crate) use interface::FixedLimits;
 pub use interface::{
     Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, Persist, PersistSnapshot,
     Proposal, Recovered, Send, SnapshotPiece, SnapshotRequest,
 };
-pub(crate) use limits::FixedLimits;
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
 #[doc(hidden)]
@@ -178,7 +175,7 @@ use std::sync::Arc;
 use crate::util::mutants::mutant;
 use event::{IgnoreReason, StepDownReason};
 use log::Log;
-use members::Members;
+use membership::Members;
 use progress::Progress;
 use rng::Rng;
 
@@ -242,7 +239,7 @@ pub struct Raft {
     installing: Option<SnapshotMeta>,
     reads: read::LocalReads,
     quarantine: quarantine::Quarantine,
-    dispute: Option<dispute::Dispute>,
+    dispute: Option<divergence::Dispute>,
     transfer: Option<transfer::Transfer>,
     versions: versions::Versions,
     messages: u64,
@@ -373,6 +370,11 @@ impl Raft {
         raft.reset_election_timer();
         raft.emit_started();
         raft
+    }
+
+    /// Overrides the limits. Must be called before the first step.
+    pub(crate) fn with_limits(self, limits: FixedLimits) -> Self {
+        Self { limits, ..self }
     }
 
     fn emit_started(&mut self) {

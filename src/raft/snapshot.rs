@@ -17,10 +17,10 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::chunks::{NextRead, SnapshotReceiver, SnapshotSender};
-use super::dispute::DigestMismatch;
+use super::divergence::DigestMismatch;
 use super::event::{EventKind, IgnoreReason, ProgressMode};
 use super::interface::{Base, ChunkRequest, PersistSnapshot, SnapshotPiece, SnapshotRequest};
-use super::members::Members;
+use super::membership::Members;
 use super::message::{Envelope, InstallSnapshot, InstallSnapshotReply, Message, SnapshotMeta, SnapshotOutcome};
 use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-use super::error::CommandError;
+use super::CommandError;
 use crate::check::trace::json::from_base64;
 use crate::raft::{MessageKind, NodeId};
 use crate::util::codec::describe_json_error;

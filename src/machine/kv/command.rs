@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::lexer::{ParseError, Word, print_word, words};
 use super::{KEY_MAX, VALUE_MAX};
+use crate::machine::command_set::redacted;
 use crate::util::codec;
 use crate::util::text::{nearest, sanitize_str};
 
@@ -344,6 +345,68 @@ pub fn describe_query(bytes: &[u8]) -> String {
 pub fn describe_reply(bytes: &[u8]) -> String {
     let reply = KvReply::decode(bytes).map(|reply| reply.print(PREVIEW_CELLS, PREVIEW_ENTRIES, ", "));
     reply.unwrap_or_else(|error| unreadable("reply", bytes, &error))
+}
+
+/// The start of a truncation marker. It is followed by the number of omitted bytes and `)`.
+const TRUNCATION_PREFIX: &str = "…(+";
+
+/// Replaces each value in the output of [`describe_command`] with its length, as in `SET colour ‹4
+/// bytes›`. Keys remain visible.
+///
+/// This operates on text because nodes send commands to consoles already formatted. A truncated
+/// value is reported with its full length. Text that cannot be fully parsed is redacted entirely.
+#[must_use]
+pub fn mask_values(described: &str) -> String {
+    try_mask(described).unwrap_or_else(|| redacted(described.len()))
+}
+
+fn try_mask(described: &str) -> Option<String> {
+    let mut words = Vec::new();
+    let mut rest = described;
+    loop {
+        let (word, after) = split_first_word(rest)?;
+        words.push(word);
+        match after.strip_prefix(' ') {
+            Some(more) => rest = more,
+            None if after.is_empty() => break,
+            None => return None,
+        }
+    }
+    let [(keyword, _), (key, _), values @ ..] = words.as_slice() else { return None };
+    let is_valid = match *keyword {
+        "DELETE" => values.is_empty(),
+        "INCR" => values.len() <= 1,
+        "SET" => values.len() == 1,
+        "CAS" => values.len() == 2,
+        _ => false,
+    };
+    if !is_valid {
+        return None;
+    }
+    let values: Vec<String> = values.iter().map(|(_, bytes)| format!(" {}", redacted(*bytes))).collect();
+    Some(format!("{keyword} {key}{}", values.concat()))
+}
+
+/// Splits off the first word. Returns its text, its original length in bytes, and the remainder.
+fn split_first_word(line: &str) -> Option<((&str, usize), &str)> {
+    let end = if line.starts_with('"') {
+        let mut is_escaped = false;
+        let closes = |(_, c): &(usize, char)| {
+            let closes = *c == '"' && !is_escaped;
+            is_escaped = *c == '\\' && !is_escaped;
+            closes
+        };
+        line.char_indices().skip(1).find(closes)?.0 + 1
+    } else {
+        line.find([' ', '…']).unwrap_or(line.len())
+    };
+    let (shown, rest) = line.split_at_checked(end)?;
+    let [parsed] = words(shown).ok()?.try_into().ok()?;
+    let Some(count) = rest.strip_prefix(TRUNCATION_PREFIX) else { return Some(((shown, parsed.bytes.len()), rest)) };
+    let (count, _) = count.split_once(')')?;
+    let cut: usize = count.parse().ok()?;
+    let (whole, rest) = line.split_at_checked(end + TRUNCATION_PREFIX.len() + count.len() + 1)?;
+    Some(((whole, parsed.bytes.len().saturating_add(cut)), rest))
 }
 
 const COMMANDS: [&str; 4] = ["SET", "DELETE", "CAS", "INCR"];

@@ -8,7 +8,6 @@
 
 mod command;
 mod lexer;
-mod mask;
 mod pages;
 mod store;
 
@@ -16,10 +15,9 @@ use bytes::Bytes;
 
 pub use command::{
     FORMAT_VERSION, KvCommand, KvError, KvQuery, KvReply, LIST_BYTES_MAX, LIST_DEFAULT, LIST_MAX, describe_command,
-    describe_query, describe_reply,
+    describe_query, describe_reply, mask_values,
 };
 pub use lexer::{ParseError, print_word};
-pub use mask::mask_values;
 pub use store::KvStore;
 
 use super::{CommandSet, ReplyValue};

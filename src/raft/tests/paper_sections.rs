@@ -1,6 +1,6 @@
 //! One test for each claim in §5 to §8 of the Raft paper. Each test's comment quotes its claim,
-//! sometimes shortened. Figure 2 is covered in `paper.rs`, §6 in `membership.rs`, and Figures 7 and
-//! 8 by golden transcripts.
+//! sometimes shortened. Figure 2 is covered in `paper_figure_2.rs`, §6 in `membership.rs`, and
+//! Figures 7 and 8 by golden transcripts.
 
 use std::collections::BTreeSet;
 

@@ -15,8 +15,7 @@ use crate::raft::event::EventKind;
 use crate::raft::rng::Rng;
 use crate::raft::{Index, NodeId, Outcome, Role};
 
-use crate::raft::tests::cores::Cores;
-use crate::raft::tests::transcript::format_logs;
+use crate::raft::tests::cores::{Cores, format_logs};
 use crate::util::sweep::sweep;
 
 const STEPS: u64 = 2_500;
