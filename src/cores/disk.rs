@@ -33,8 +33,8 @@ impl Stored {
     /// Creates a log with one command per item of `terms`, starting at index 1. The current term is
     /// that of the last entry, with no vote.
     ///
-    /// Commands missing from `commands` default to the entry's position as text, so equal prefixes
-    /// of `terms` produce equal logs.
+    /// If `commands` is shorter than `terms`, each remaining entry gets its own position (such as
+    /// `3@2`) as its command. Two logs built from the same terms are therefore identical.
     #[must_use]
     pub fn from_terms(terms: &[u64], commands: &[Bytes]) -> Self {
         let mut stored = Self::default();
@@ -136,10 +136,11 @@ pub struct Disk {
     /// Whether the node knows that it has lost log entries and is still waiting for a leader to
     /// restore them.
     pub lost: bool,
-    /// If `lost` is set, the last entry before the loss, if known exactly.
+    /// The position of the last log entry before a data loss. `None` if nothing was lost or the
+    /// exact position is unknown.
     pub promised: Option<LogPosition>,
-    /// The bodies of the newest snapshot and of any snapshots not yet recorded in `synced`, keyed
-    /// by the position of their last entry.
+    /// The contents of the snapshot files, keyed by each snapshot's last entry. Includes the latest
+    /// durable snapshot and any that are still being recorded.
     pub files: BTreeMap<LogPosition, Bytes>,
     /// A partially received snapshot. It is separate from `files` because the node may take its own
     /// snapshot at the same position.

@@ -5,7 +5,8 @@
 //! messages in flight. Nothing happens until you call a method. See `examples/core_by_hand.rs` to
 //! get started, or [`json`] for a JSON interface.
 //!
-//! Writes are synced and entries are applied immediately unless the disk or state machine is held.
+//! Writes are synced and entries are applied immediately unless the disk or state machine is paused
+//! with [`Cores::hold_disk`] or [`Cores::hold_machine`].
 //!
 //! Invariants: a crash loses exactly the unsynced writes. A message is sent once the write it
 //! depends on is synced (`Send::after`), and stays in flight until it is delivered or dropped.
@@ -125,7 +126,7 @@ pub struct Cores<O = ()> {
     /// The observer that is notified of all activity.
     pub observer: O,
     seed: u64,
-    tickets: u64,
+    last_ticket: u64,
 }
 
 impl Cores {
@@ -142,7 +143,7 @@ impl<O: Observer> Cores<O> {
     /// election timeouts.
     pub fn observed(options: impl IntoIterator<Item = Options>, seed: u64, observer: O) -> Self {
         let nodes: BTreeMap<_, _> = options.into_iter().map(|options| (options.id, Core::new(options))).collect();
-        let mut cores = Self { nodes, wire: Vec::new(), cuts: BTreeSet::new(), observer, seed, tickets: 0 };
+        let mut cores = Self { nodes, wire: Vec::new(), cuts: BTreeSet::new(), observer, seed, last_ticket: 0 };
         for id in cores.ids() {
             cores.restart(id);
         }
@@ -196,8 +197,8 @@ impl<O: Observer> Cores<O> {
     /// Passes an input to a node and performs its effects. A crashed node ignores the input.
     pub fn step(&mut self, id: NodeId, input: Input) {
         if self.is_up(id) {
-            self.take_input(id, input);
-            self.settle(id);
+            self.feed_input(id, input);
+            self.run_until_idle(id);
             self.observe(id, Activity::Settled);
         }
     }
@@ -248,7 +249,7 @@ impl<O: Observer> Cores<O> {
         ticket
     }
 
-    /// Requests a membership change, conditional on the node's current configuration.
+    /// Asks a node to change the membership, based on that node's current configuration.
     pub fn change_members(&mut self, id: NodeId, changes: impl IntoIterator<Item = MemberChange>) -> Ticket {
         let ticket = self.next_ticket();
         let changes = changes.into_iter().collect();
@@ -279,8 +280,8 @@ impl<O: Observer> Cores<O> {
     }
 
     fn next_ticket(&mut self) -> Ticket {
-        self.tickets += 1;
-        Ticket(self.tickets)
+        self.last_ticket += 1;
+        Ticket(self.last_ticket)
     }
 }
 
@@ -297,7 +298,7 @@ impl<O: Observer> Cores<O> {
         let node = self.node_mut(id);
         node.crash();
         node.start(seed);
-        self.settle(id);
+        self.run_until_idle(id);
     }
 
     /// Starts a node from the disk contents `stored`. Only the node's start count (epoch) carries
@@ -361,7 +362,7 @@ impl<O: Observer> Cores<O> {
 
 // Messages.
 impl<O: Observer> Cores<O> {
-    /// Delivers the message at index `position` of `wire`.
+    /// Delivers the in-flight message at index `position` of [`Cores::wire`].
     pub fn deliver_at(&mut self, position: usize) {
         let envelope = self.wire.remove(position);
         self.deliver_message(envelope);
@@ -371,18 +372,18 @@ impl<O: Observer> Cores<O> {
     pub fn deliver_message(&mut self, envelope: Envelope) {
         let to = envelope.to;
         if self.cuts.contains(&(envelope.from, to)) {
-            self.lose(&envelope, LossReason::Cut);
+            self.report_lost(&envelope, LossReason::Cut);
         } else if self.is_up(to) {
             self.step(to, Input::Receive(envelope));
         } else {
-            self.lose(&envelope, LossReason::ReceiverCrashed);
+            self.report_lost(&envelope, LossReason::ReceiverCrashed);
         }
     }
 
-    /// Drops the message at index `position` of `wire`.
+    /// Drops the in-flight message at index `position` of [`Cores::wire`].
     pub fn drop_at(&mut self, position: usize) {
         let envelope = self.wire.remove(position);
-        self.lose(&envelope, LossReason::Dropped);
+        self.report_lost(&envelope, LossReason::Dropped);
     }
 
     /// Removes and returns the matching in-flight messages.
@@ -406,7 +407,7 @@ impl<O: Observer> Cores<O> {
     pub fn drop_where(&mut self, wanted: impl Fn(&Envelope) -> bool) -> usize {
         let messages = self.take_where(wanted);
         for envelope in &messages {
-            self.lose(envelope, LossReason::Dropped);
+            self.report_lost(envelope, LossReason::Dropped);
         }
         messages.len()
     }
@@ -450,7 +451,7 @@ impl<O: Observer> Cores<O> {
         self.cuts.clear();
     }
 
-    fn lose(&mut self, envelope: &Envelope, reason: LossReason) {
+    fn report_lost(&mut self, envelope: &Envelope, reason: LossReason) {
         self.observe(envelope.from, Activity::Lost(envelope, reason));
     }
 }
@@ -461,7 +462,7 @@ impl<O: Observer> Cores<O> {
         self.observer.observe(id, activity, &self.nodes);
     }
 
-    fn take_input(&mut self, id: NodeId, input: Input) {
+    fn feed_input(&mut self, id: NodeId, input: Input) {
         self.observe(id, Activity::Input(&input));
         let node = self.node_mut(id);
         if input == Input::Tick {
@@ -473,20 +474,20 @@ impl<O: Observer> Cores<O> {
     }
 
     /// Performs a core's effects until it produces no more.
-    fn settle(&mut self, id: NodeId) {
+    fn run_until_idle(&mut self, id: NodeId) {
         while let Some(raft) = &mut self.node_mut(id).raft {
             let effects = raft.take_effects();
             if effects == Effects::default() {
                 return;
             }
-            for input in self.carry_out(id, effects) {
-                self.take_input(id, input);
+            for input in self.perform_effects(id, effects) {
+                self.feed_input(id, input);
             }
         }
     }
 
     /// Performs one batch of effects, and returns the inputs that report their completion.
-    fn carry_out(&mut self, id: NodeId, effects: Effects) -> Vec<Input> {
+    fn perform_effects(&mut self, id: NodeId, effects: Effects) -> Vec<Input> {
         let Effects { sends, persist, apply, replies, events, take_snapshot, read_chunks } = effects;
         for event in events {
             self.observe(id, Activity::Event(&event));
@@ -556,7 +557,7 @@ impl<O: Observer> Cores<O> {
         for send in ready {
             self.observe(id, Activity::Sent(&send));
             if self.cuts.contains(&(id, send.envelope.to)) {
-                self.lose(&send.envelope, LossReason::Cut);
+                self.report_lost(&send.envelope, LossReason::Cut);
             } else {
                 self.wire.push(send.envelope);
             }

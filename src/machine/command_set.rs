@@ -160,8 +160,8 @@ fn describe(bytes: &[u8]) -> String {
         return print(bytes);
     }
     let end = str::from_utf8(bytes).map_or(PREVIEW_BYTES, |text| text.floor_char_boundary(PREVIEW_BYTES));
-    let (shown, cut) = bytes.split_at(end);
-    print(shown) + &truncation_marker(cut.len())
+    let (shown, omitted) = bytes.split_at(end);
+    print(shown) + &truncation_marker(omitted.len())
 }
 
 /// Returns the placeholder for a redacted value of the given length.

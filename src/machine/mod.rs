@@ -49,7 +49,8 @@ pub struct ApplyContext {
     /// Cluster time at which the leader received the command. It never decreases.
     ///
     /// This is not wall-clock time: it is measured from the start of the first leader's process. A
-    /// new leader continues from the last command, adding at most the elapsed time it has observed.
+    /// new leader continues from the last command's time. It adds no more than the time that has
+    /// passed on its own clock since it saw that command.
     pub time: Duration,
 }
 

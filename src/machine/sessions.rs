@@ -1,8 +1,9 @@
 //! Client sessions, which deduplicate retried commands (paper §8; thesis 6.3).
 //!
 //! A client opens a session with a log entry, whose index becomes the session ID. Each command then
-//! carries a [`Stamp`]. The session table caches each reply until the client acknowledges it. A
-//! retry through any leader returns the cached reply instead of applying the command again.
+//! carries that ID and a sequence number (a [`Stamp`]). The session table caches each reply until
+//! the client acknowledges it. A retry through any leader returns the cached reply instead of
+//! applying the command again.
 //!
 //! Expiration uses the timestamps of log entries, which are monotonic and identical on every node.
 //!
@@ -24,7 +25,7 @@ use crate::util::codec;
 use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
 
-/// Length of an encoded [`Stamp`].
+/// The encoded length of a command's session header ([`Stamp`]).
 const STAMP_BYTES: usize = 24;
 
 /// The overhead charged for each cached reply, in addition to its length.
@@ -56,8 +57,8 @@ pub enum SessionRequest {
 }
 
 impl SessionRequest {
-    /// Encodes the request. `Open` encodes to no bytes. `Submit` encodes to its `Stamp` in little
-    /// endian, followed by the command.
+    /// Encodes the request. `Open` encodes to no bytes. `Submit` encodes to its session ID and
+    /// sequence numbers in little endian, followed by the command.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         self.encode_in(&mut BytesMut::new(), 0)
@@ -78,13 +79,13 @@ impl SessionRequest {
         block.split().freeze()
     }
 
-    /// Decodes a request. Returns `None` if the `Stamp` at its start is truncated.
+    /// Decodes a request. Returns `None` if its session header is truncated.
     #[must_use]
     pub fn decode(entry: &Bytes) -> Option<Self> {
         if entry.is_empty() {
             return Some(Self::Open);
         }
-        let number = |place: usize| Some(u64::from_le_bytes(entry.get(place * 8..place * 8 + 8)?.try_into().ok()?));
+        let number = |slot: usize| Some(u64::from_le_bytes(entry.get(slot * 8..slot * 8 + 8)?.try_into().ok()?));
         let stamp = Stamp { session: number(0)?, number: number(1)?, unanswered: number(2)? };
         Some(Self::Submit { stamp, command: entry.slice(STAMP_BYTES..) })
     }
@@ -140,8 +141,9 @@ pub enum Decision {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
-    /// The log index of the session's latest entry. The timestamp of that entry is in `active_us`.
+    /// The log index of the session's latest entry.
     active_at: u64,
+    /// The timestamp of the session's latest entry, in microseconds.
     active_us: u64,
     unanswered: u64,
     replies: QueueMap<u64, KeptReply>,
@@ -205,8 +207,8 @@ impl Sessions {
     pub fn decide(&mut self, stamp: Stamp, context: ApplyContext) -> Decision {
         self.expire(context);
         let Some(session) = self.touch(stamp.session, stamp.unanswered, context) else { return Decision::Expired };
-        if let Some(kept) = session.replies.get(stamp.number) {
-            return Decision::Repeated(kept.clone());
+        if let Some(cached) = session.replies.get(stamp.number) {
+            return Decision::Repeated(cached.clone());
         }
         if mutant!("apply_acknowledged_command", stamp.number < session.unanswered, false) {
             return Decision::Forgotten;
@@ -217,10 +219,10 @@ impl Sessions {
     /// Caches the reply to a command that was just applied.
     pub fn keep(&mut self, stamp: Stamp, context: ApplyContext, reply: &Bytes) {
         let Some(session) = self.open.get_mut(&stamp.session) else { return };
-        let kept = KeptReply { index: context.index, term: context.term, reply: reply.clone() };
-        self.kept_bytes += cost(&kept);
-        self.digest = self.digest.wrapping_add(fingerprint_of_reply(stamp.session, stamp.number, &kept));
-        Arc::make_mut(session).replies.insert(stamp.number, kept);
+        let cached = KeptReply { index: context.index, term: context.term, reply: reply.clone() };
+        self.kept_bytes += cost_bytes(&cached);
+        self.digest = self.digest.wrapping_add(reply_hash(stamp.session, stamp.number, &cached));
+        Arc::make_mut(session).replies.insert(stamp.number, cached);
         self.enforce_limits();
     }
 
@@ -228,22 +230,22 @@ impl Sessions {
     fn touch(&mut self, id: u64, unanswered: u64, context: ApplyContext) -> Option<&Session> {
         let session = Arc::make_mut(self.open.get_mut(&id)?);
         if self.by_activity.remove(&session.active_at).is_some() {
-            self.digest = self.digest.wrapping_sub(fingerprint(id, session));
+            self.digest = self.digest.wrapping_sub(session_hash(id, session));
         }
         session.active_at = context.index;
         session.active_us = micros(context.time);
         session.unanswered = session.unanswered.max(unanswered);
         let unanswered = session.unanswered;
         let is_acked = |number, _: &KeptReply| mutant!("drop_awaited_reply", number < unanswered, number <= unanswered);
-        while let Some((number, kept)) = session.replies.pop_first_if(is_acked) {
-            self.kept_bytes -= cost(&kept);
-            self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, &kept));
+        while let Some((number, cached)) = session.replies.pop_first_if(is_acked) {
+            self.kept_bytes -= cost_bytes(&cached);
+            self.digest = self.digest.wrapping_sub(reply_hash(id, number, &cached));
         }
         // Release the spare capacity left by a burst of replies, since the session limits don't
         // account for it.
         session.replies.shrink();
         self.by_activity.insert(session.active_at, id);
-        self.digest = self.digest.wrapping_add(fingerprint(id, session));
+        self.digest = self.digest.wrapping_add(session_hash(id, session));
         Some(session)
     }
 
@@ -268,10 +270,10 @@ impl Sessions {
     fn evict_oldest(&mut self) {
         let Some((_, id)) = self.by_activity.pop_first() else { return };
         let Some(session) = self.open.remove(&id) else { return };
-        self.digest = self.digest.wrapping_sub(fingerprint(id, &session));
-        for (number, kept) in session.replies.iter() {
-            self.kept_bytes -= cost(kept);
-            self.digest = self.digest.wrapping_sub(fingerprint_of_reply(id, number, kept));
+        self.digest = self.digest.wrapping_sub(session_hash(id, &session));
+        for (number, cached) in session.replies.iter() {
+            self.kept_bytes -= cost_bytes(cached);
+            self.digest = self.digest.wrapping_sub(reply_hash(id, number, cached));
         }
     }
 
@@ -285,10 +287,10 @@ impl Sessions {
         let open: Vec<(u64, Session)> = codec::decode(body).map_err(io::Error::other)?;
         let mut sessions = Self::new(limits);
         for (id, session) in open {
-            sessions.digest = sessions.digest.wrapping_add(fingerprint(id, &session));
-            for (number, kept) in session.replies.iter() {
-                sessions.kept_bytes += cost(kept);
-                sessions.digest = sessions.digest.wrapping_add(fingerprint_of_reply(id, number, kept));
+            sessions.digest = sessions.digest.wrapping_add(session_hash(id, &session));
+            for (number, cached) in session.replies.iter() {
+                sessions.kept_bytes += cost_bytes(cached);
+                sessions.digest = sessions.digest.wrapping_add(reply_hash(id, number, cached));
             }
             mutant!("forget_session_order", sessions.by_activity.insert(session.active_at, id));
             sessions.open.insert(id, Arc::new(session));
@@ -311,20 +313,20 @@ fn micros(time: Duration) -> u64 {
     time.as_micros() as u64
 }
 
-fn cost(kept: &KeptReply) -> u64 {
-    kept.reply.len() as u64 + REPLY_COST_BYTES
+fn cost_bytes(cached: &KeptReply) -> u64 {
+    cached.reply.len() as u64 + REPLY_COST_BYTES
 }
 
-fn fingerprint(id: u64, session: &Session) -> u128 {
+fn session_hash(id: u64, session: &Session) -> u128 {
     let mut bytes = [0; 32];
     let numbers = [id, session.active_at, session.active_us, session.unanswered];
-    for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-        place.copy_from_slice(&number.to_le_bytes());
+    for (slot, number) in bytes.chunks_exact_mut(8).zip(numbers) {
+        slot.copy_from_slice(&number.to_le_bytes());
     }
     xxh3_128(&bytes)
 }
 
-fn fingerprint_of_reply(id: u64, number: u64, kept: &KeptReply) -> u128 {
-    let numbers = [id, number, kept.index, kept.term].map(u64::to_le_bytes);
-    codec::hash_of_parts(&[numbers.as_flattened(), &kept.reply])
+fn reply_hash(id: u64, number: u64, cached: &KeptReply) -> u128 {
+    let numbers = [id, number, cached.index, cached.term].map(u64::to_le_bytes);
+    codec::hash_of_parts(&[numbers.as_flattened(), &cached.reply])
 }

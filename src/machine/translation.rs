@@ -21,7 +21,7 @@ pub enum Translation {
     Command(String),
     /// Parses a typed query into bytes.
     Query(String),
-    /// Generates the load generator's command with this number.
+    /// Builds the nth command for the load generator.
     Generated(u64),
     /// Formats a state machine's reply as a [`DescribedReply`].
     Reply(Bytes),

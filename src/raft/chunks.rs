@@ -30,12 +30,13 @@ pub(super) struct SnapshotSender {
     is_all_sent: bool,
     /// Whether only one chunk may be in flight. Cleared when a chunk is acknowledged.
     is_probing: bool,
-    /// The stream number and byte offset of each unacknowledged chunk.
+    /// The ID (the message's `stream` field) and byte offset of each unacknowledged chunk.
     in_flight: VecDeque<(u64, u64)>,
     /// The tick at which a chunk was last requested from disk, sent or acknowledged.
     active_at: Ticks,
-    /// The heartbeat round that was current at tick `active_at`. Once the follower acknowledges a
-    /// later round, no chunk can still be in flight.
+    /// The leader's heartbeat round number at the time of the last chunk activity. Messages arrive
+    /// in order, so once the follower acknowledges a later round, an unacknowledged chunk is
+    /// presumed lost.
     active_round: u64,
 }
 
@@ -82,15 +83,17 @@ impl SnapshotSender {
         self.reading = None;
     }
 
-    /// Records that the next chunk was sent with the given stream number.
+    /// Records that the next chunk was sent. `stream` is the ID that the follower's reply will
+    /// echo.
     pub(super) fn on_sent(&mut self, stream: u64, length: u64) {
         self.in_flight.push_back((stream, self.next_offset));
         self.next_offset += length;
         self.is_all_sent = self.next_offset >= self.meta.size_bytes;
     }
 
-    /// Handles the reply to chunk `stream`, in which the follower reports having all bytes before
-    /// `next_offset`. Returns `false` if the reply carries no new information.
+    /// Handles a follower's reply to a snapshot chunk. `stream` identifies the chunk, and
+    /// `next_offset` is the number of bytes that the follower has. Returns `false` if the reply
+    /// carries no new information.
     pub(super) fn on_reply(&mut self, stream: u64, next_offset: u64) -> bool {
         let position = self.in_flight.iter().position(|(sent, _)| *sent == stream);
         let acked_chunk = position.and_then(|position| self.in_flight.drain(..=position).next_back());

@@ -1,8 +1,8 @@
 //! The core's two monotonic time sources: a caller-supplied clock, and the ticks that drive timers.
 //!
 //! The clock keeps advancing while the process or host is suspended, and leases are measured
-//! against it. Tick-based timers count at most one heartbeat interval of such a gap, because a
-//! suspended node could not have received messages and must not conclude that its peers failed.
+//! against it. Tick-based timers advance by at most one heartbeat interval per suspension. A
+//! suspended node cannot receive messages, so it must not conclude that its peers failed.
 
 use super::entry::EntryKind;
 use super::types::{TICK_US, Ticks};
@@ -17,7 +17,7 @@ pub(super) struct Clock {
     /// The clock time that has already been converted to ticks, or `None` before the first tick.
     counted_to_us: Option<u64>,
     /// When a client's command was last added to the log on this node, in microseconds.
-    last_command: Option<u64>,
+    last_command_us: Option<u64>,
 }
 
 impl Clock {
@@ -28,13 +28,13 @@ impl Clock {
     }
 
     /// Records that a client's command was just added to the log, or arrived in a snapshot.
-    pub(super) fn note_command(&mut self) {
-        self.last_command = Some(self.now_us);
+    pub(super) fn record_command(&mut self) {
+        self.last_command_us = Some(self.now_us);
     }
 
-    /// Discards elapsed time that has not been converted to ticks yet, except for at most one
-    /// tick's worth.
-    pub(super) fn forget_gap(&mut self) {
+    /// Discards all but one of the ticks that are overdue, for example after a process pause, so
+    /// that they do not advance the timers.
+    pub(super) fn discard_overdue_ticks(&mut self) {
         self.counted_to_us = self.counted_to_us.map(|us| us.max(self.now_us.saturating_sub(TICK_US)));
     }
 
@@ -62,25 +62,26 @@ impl Raft {
         if !kind.is_from_client() {
             return last_us;
         }
-        let elapsed_us = self.clock.last_command.map_or(0, |at_us| self.clock.now_us - at_us);
+        let elapsed_us = self.clock.last_command_us.map_or(0, |at_us| self.clock.now_us - at_us);
         let first_us = if last_us == 0 {
             local_us
         } else {
             local_us.clamp(last_us, mutant!("log_time_jumps", last_us.saturating_add(elapsed_us), u64::MAX))
         };
         let (log_origin_us, local_origin_us) = *leader.time_origin_us.get_or_insert((first_us, local_us));
-        self.clock.note_command();
+        self.clock.record_command();
         log_origin_us.saturating_add(local_us.saturating_sub(local_origin_us)).max(last_us)
     }
 
-    /// Returns how many ticks will have no effect unless another input arrives, or 0 if unknown.
+    /// Returns the number of upcoming ticks in which the node has nothing to do, assuming that no
+    /// other input arrives. Returns 0 if that number is unknown.
     ///
     /// The caller may sleep through these ticks and step them before the next input.
     #[must_use]
     pub fn idle_ticks(&self) -> Ticks {
         let last = self.log.last().index;
         let heartbeat = self.options.heartbeat_ticks;
-        let is_waiting = self.transfer.is_some() || self.dispute.is_some() || self.pending_reads() > 0;
+        let is_waiting = self.transfer.is_some() || self.divergence.is_some() || self.pending_reads() > 0;
         if is_waiting || self.applied != last || !self.unsynced.is_empty() {
             return 0;
         }
@@ -93,8 +94,8 @@ impl Raft {
             }
             // A follower's ticks can be deferred until it has missed two heartbeats.
             RoleState::Follower if self.leader.is_some() => {
-                // Stop well before the election timeout, so that a process pause right after the
-                // caller's sleep cannot trigger an election.
+                // Make the caller wake up well before the election timeout. Otherwise a short
+                // process pause on top of the sleep could trigger an election.
                 let max_ticks = self.options.election_timeout_ticks.saturating_sub(heartbeat + 1);
                 (2 * heartbeat + 2).min(max_ticks).saturating_sub(self.election_elapsed())
             }

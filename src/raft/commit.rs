@@ -17,11 +17,11 @@ impl Raft {
     /// provided that the entry is from the current term.
     pub(super) fn advance_commit(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
-        let me = self.options.id;
+        let own_id = self.options.id;
         let durable = mutant!("count_self_before_sync", self.log.durable(), self.log.last().index);
         let configuration = mutant!("commit_ignores_new_config", self.members.current(), self.members.at(self.commit));
         let index = configuration.reached_by_majority(|voter| {
-            if voter == me {
+            if voter == own_id {
                 durable
             } else {
                 leader.progress.get(&voter).map_or(Index::ZERO, super::Progress::counted_match)
@@ -56,7 +56,7 @@ impl Raft {
     /// Passes committed, durable entries to the state machine, one batch at a time.
     pub(super) fn dispatch_committed(&mut self) {
         let limit = self.commit.min(self.log.durable());
-        let must_wait = self.installing.is_some() || self.quarantine.stops_applying(self.dispatched);
+        let must_wait = self.installing.is_some() || self.quarantine.blocks_apply(self.dispatched);
         if self.dispatched != self.applied || self.dispatched >= limit || must_wait {
             return;
         }

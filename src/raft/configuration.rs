@@ -1,12 +1,12 @@
 //! Cluster membership and quorums (paper §5.1 to §5.3, §6; thesis 4.2, 4.3).
 //!
 //! Voters elect leaders and commit entries. Learners only receive the log (thesis 4.2.1). While
-//! voters change, the configuration is *joint*: every decision needs a majority of the former
-//! voters and one of the new voters, so that the two can never decide differently.
+//! voters change, the configuration is *joint*: every decision needs a majority of the old voters
+//! and a majority of the new voters, so that the two groups can never decide differently.
 //!
-//! A configuration is stored as a log entry. It records its index, the log version that all members
-//! support, and the highest node ID so far. IDs are never reused, because a replacement node would
-//! not have its predecessor's votes.
+//! A configuration is stored as a log entry. It records its index, the log format version that all
+//! members support, and the highest node ID so far. IDs are never reused, because a new node with
+//! an old ID would not remember that ID's votes and could vote twice in a term.
 //!
 //! Any two majorities of the same or consecutive configurations overlap.
 
@@ -44,11 +44,11 @@ struct Content {
     last_id: u64,
     /// The peer addresses that have been recorded in the log.
     addresses: BTreeMap<NodeId, String>,
-    /// The highest entry version that all members support, or zero if none is recorded.
+    /// The highest log format version that all members support, or zero if none is recorded.
     #[serde(skip)]
     log_version: u16,
-    /// The index of the last membership change. Set only if this configuration's entry raised the
-    /// log version without changing the members.
+    /// The log index at which the members last changed. `None` means this configuration's own
+    /// index. The two differ if this configuration only raised the log format version.
     #[serde(skip)]
     members_since: Option<Index>,
 }
@@ -137,7 +137,8 @@ pub enum ChangeRefusal {
     /// The learner to be promoted is not responding.
     #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
-    /// A member is disconnected or outdated, so it is not known to support membership changes.
+    /// A member may not support membership changes: it runs an older release, or it is disconnected
+    /// and its version is unknown.
     #[error(
         "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
          it, or remove it first"
@@ -178,8 +179,8 @@ impl Configuration {
         Self(Arc::new(Content { voters, last_id, ..Content::default() }))
     }
 
-    /// Creates a configuration from the membership that another Raft implementation reports. All
-    /// other IDs up to `last` are treated as removed.
+    /// Creates a configuration from the membership that another Raft implementation reports. `last`
+    /// is the highest node ID ever used, so a non-member with an ID up to `last` counts as removed.
     #[doc(hidden)]
     #[must_use]
     pub fn observed(voters: Vec<NodeId>, learners: Vec<NodeId>, last: NodeId, index: Index) -> Self {
@@ -224,13 +225,15 @@ impl Configuration {
         self.0.index
     }
 
-    /// Returns the index of the last membership change, ignoring changes to the log version.
+    /// Returns the log index of the last membership change. Configuration entries that only raise
+    /// the log format version do not count.
     #[must_use]
     pub fn members_since(&self) -> Index {
         self.0.members_since.unwrap_or(self.0.index)
     }
 
-    /// Returns the highest entry version that all members support, or zero if none is recorded.
+    /// Returns the highest log format version that all members support, or zero if none is
+    /// recorded.
     #[must_use]
     pub fn log_version(&self) -> u16 {
         self.0.log_version
@@ -261,7 +264,7 @@ impl Configuration {
     }
 
     /// Returns all members except `node`.
-    pub(super) fn without(&self, node: NodeId) -> Arc<[NodeId]> {
+    pub(super) fn members_except(&self, node: NodeId) -> Arc<[NodeId]> {
         self.members().into_iter().filter(|member| *member != node).collect()
     }
 
@@ -277,7 +280,7 @@ impl Configuration {
         self.is_voter(node) || contains(&self.0.learners, node)
     }
 
-    /// Returns `true` if `node` is a former member.
+    /// Returns `true` if `node` has been removed from the cluster.
     #[must_use]
     pub fn has_removed(&self, node: NodeId) -> bool {
         node.0 <= self.0.last_id && !self.is_member(node)
@@ -297,11 +300,11 @@ impl Configuration {
     /// Returns the voter set (old or new) that is furthest from a majority, counting the voters
     /// that satisfy `predicate`.
     pub fn weakest(&self, predicate: impl Fn(NodeId) -> bool) -> &[NodeId] {
-        let spare = |set: &&[NodeId]| {
-            let yes = set.iter().filter(|voter| predicate(**voter)).count();
-            yes.cast_signed() - majority_of(set.len()).cast_signed()
+        let margin = |set: &&[NodeId]| {
+            let matching = set.iter().filter(|voter| predicate(**voter)).count();
+            matching.cast_signed() - majority_of(set.len()).cast_signed()
         };
-        self.voter_sets().min_by_key(spare).unwrap_or_default()
+        self.voter_sets().min_by_key(margin).unwrap_or_default()
     }
 
     /// Returns the highest value reached by a majority of each voter set. `reached` returns the
@@ -383,7 +386,7 @@ impl Configuration {
     }
 
     /// Returns `true` for an initial configuration, which is fully described by its voters.
-    /// Releases that predate membership changes can read no other kind of configuration.
+    /// Releases without support for membership changes can read only such configurations.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let only_voters = self.0.outgoing.is_empty() && self.0.learners.is_empty();
@@ -483,7 +486,8 @@ fn majority_of(voters: usize) -> usize {
     mutant!("half_is_majority", voters / 2 + 1, voters.div_ceil(2))
 }
 
-/// A sentinel voter list (node ID 0 is invalid) that marks a configuration with a log version.
+/// A marker at the start of an encoded configuration that includes a log format version. The marker
+/// cannot be mistaken for a real voter list, because node ID 0 is invalid.
 const VERSIONED: [NodeId; 1] = [NodeId(0)];
 /// The encoding of [`VERSIONED`].
 const VERSIONED_BYTES: [u8; 2] = [1, 0];
@@ -537,11 +541,11 @@ impl<'de> Visitor<'de> for ConfigurationVisitor {
         }
         let lists = [&content.voters, &content.outgoing, &content.learners];
         let is_sorted = lists.iter().all(|list| list.is_sorted_by(|one, next| one < next));
-        let is_known = content == Content::default() || !content.voters.is_empty();
+        let has_valid_voters = content == Content::default() || !content.voters.is_empty();
         let is_learner_only = !content.learners.iter().any(|learner| contains(&content.voters, *learner));
         let has_valid_version = !is_versioned || (content.log_version > 0 && !content.voters.is_empty());
         let is_below_last_id = lists.iter().all(|list| list.last().is_none_or(|highest| highest.0 <= content.last_id));
-        if is_sorted && is_known && is_learner_only && is_below_last_id && has_valid_version {
+        if is_sorted && has_valid_voters && is_learner_only && is_below_last_id && has_valid_version {
             Ok(Configuration(Arc::new(content)))
         } else {
             Err(A::Error::custom("a configuration that contradicts itself"))

@@ -1,12 +1,14 @@
 //! Detecting and resolving diverged state machines (paper §5.4.3, State Machine Safety).
 //!
-//! The leader includes its state digest in AppendEntries, and each follower compares it with its
-//! own. On a mismatch, the follower cannot know which side is wrong, so it reports a dispute and
-//! keeps storing entries. A leader halts if a majority of the voters disputes its state. A follower
-//! halts if the disputed leader is still active after [`DISPUTE_TIMEOUTS`] election timeouts. So no
-//! node runs for long with a state that the majority does not share.
+//! The leader includes a digest of its state machine in AppendEntries, and each follower compares
+//! it with its own. On a mismatch, the follower cannot know which side is wrong, so it reports the
+//! mismatch (`AppendOutcome::Disputed`) and keeps storing entries. A leader halts if a majority of
+//! the voters reports a mismatch. A follower halts if the same leader is still active
+//! [`DIVERGENCE_TIMEOUTS`] election timeouts after the mismatch. Either way, a node whose state
+//! differs from the majority's soon stops.
 //!
-//! During a dispute, a follower serves no reads, takes no snapshots and delays its campaigns.
+//! While its digest differs from the leader's, a follower serves no reads, takes no snapshots and
+//! delays its campaigns.
 
 use super::event::EventKind;
 use super::message::AppendOutcome;
@@ -16,7 +18,7 @@ use crate::util::mutants::mutant;
 
 /// How long a follower whose state differs from the leader's waits before halting, in election
 /// timeouts. The wait gives a majority time to show that the leader's state is the wrong one.
-const DISPUTE_TIMEOUTS: Ticks = 10;
+const DIVERGENCE_TIMEOUTS: Ticks = 10;
 
 /// Two different state machine digests for the same applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,10 +28,10 @@ pub(super) struct DigestMismatch {
     pub(super) theirs: Digest,
 }
 
-/// A mismatch between a follower's state machine digest and that of one term's leader.
+/// A follower's record that its state machine digest differs from the leader's.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Dispute {
-    difference: DigestMismatch,
+pub(super) struct Divergence {
+    mismatch: DigestMismatch,
     leader: NodeId,
     term: Term,
     since: Ticks,
@@ -37,18 +39,18 @@ pub(super) struct Dispute {
 
 // Follower side.
 impl Raft {
-    pub(super) fn start_dispute(&mut self, difference: DigestMismatch) {
-        let (None, Some(leader)) = (self.current_dispute(), self.leader) else { return };
-        self.emit(EventKind::StateDisputed { index: difference.index });
+    pub(super) fn report_divergence(&mut self, mismatch: DigestMismatch) {
+        let (None, Some(leader)) = (self.current_divergence(), self.leader) else { return };
+        self.emit(EventKind::StateDisputed { index: mismatch.index });
         let old_delay = self.campaign_delay();
-        self.dispute = Some(Dispute { difference, leader, term: self.hard_state.current_term, since: self.now });
+        self.divergence = Some(Divergence { mismatch, leader, term: self.hard_state.current_term, since: self.now });
         self.election_timeout += self.campaign_delay() - old_delay;
     }
 
     /// Returns the extra delay before this node campaigns. A node whose state may be wrong lets the
     /// other nodes campaign first.
     pub(super) fn campaign_delay(&self) -> Ticks {
-        if mutant!("diverged_node_campaigns_early", self.dispute.is_some(), false) {
+        if mutant!("diverged_node_campaigns_early", self.divergence.is_some(), false) {
             2 * self.options.longest_election_timeout_ticks()
         } else {
             0
@@ -57,16 +59,17 @@ impl Raft {
 
     /// Returns this node's state digest mismatch with the current leader, if any. Mismatches with
     /// earlier leaders are ignored.
-    fn current_dispute(&self) -> Option<Dispute> {
-        self.dispute
-            .filter(|dispute| (self.leader, self.hard_state.current_term) == (Some(dispute.leader), dispute.term))
+    fn current_divergence(&self) -> Option<Divergence> {
+        self.divergence.filter(|divergence| {
+            (self.leader, self.hard_state.current_term) == (Some(divergence.leader), divergence.term)
+        })
     }
 
     /// Returns the reply outcome for accepted entries. If this node's state digest differs from the
     /// leader's, the outcome includes the local digest.
     pub(super) fn accepted_outcome(&self, match_index: Index) -> AppendOutcome {
-        match self.current_dispute() {
-            Some(Dispute { difference: DigestMismatch { index, ours, .. }, .. }) => {
+        match self.current_divergence() {
+            Some(Divergence { mismatch: DigestMismatch { index, ours, .. }, .. }) => {
                 AppendOutcome::Disputed { match_index, index, digest: ours }
             }
             None => AppendOutcome::Accepted { match_index },
@@ -75,20 +78,21 @@ impl Raft {
 
     /// Clears a state digest mismatch if the leader has changed, or halts this node if the mismatch
     /// has lasted too long.
-    pub(super) fn tick_dispute(&mut self) {
+    pub(super) fn tick_divergence(&mut self) {
         // Keep the recorded digest mismatch while there is no leader.
-        if self.dispute.is_none() || self.leader.is_none() {
+        if self.divergence.is_none() || self.leader.is_none() {
             return;
         }
-        let Some(Dispute { difference, since, .. }) = self.current_dispute() else {
+        let Some(Divergence { mismatch, since, .. }) = self.current_divergence() else {
             // The mismatch was with an earlier leader. The new leader's digest is checked afresh.
-            self.dispute = None;
+            self.divergence = None;
             return self.answer_ready_reads();
         };
-        // A silent leader may have halted because its own state was wrong, so do not halt yet.
+        // This follower halts only if the leader is still sending messages. A silent leader may
+        // have halted because the leader's state was the wrong one.
         let leader_is_active = self.election_elapsed() < self.options.election_timeout_ticks;
-        if leader_is_active && self.now - since >= DISPUTE_TIMEOUTS * self.options.election_timeout_ticks {
-            let DigestMismatch { index, ours, theirs } = difference;
+        if leader_is_active && self.now - since >= DIVERGENCE_TIMEOUTS * self.options.election_timeout_ticks {
+            let DigestMismatch { index, ours, theirs } = mismatch;
             self.halt_on_violation(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine has digest {ours}, but the leader's has {theirs}, and no majority contradicts the leader"
             ));
@@ -100,13 +104,13 @@ impl Raft {
 impl Raft {
     /// Records whether a follower's state digest differs from this leader's. The leader halts if a
     /// majority of the voters reports a difference.
-    pub(super) fn count_dispute(&mut self, follower: NodeId, differs_at: Option<Index>) {
+    pub(super) fn record_follower_divergence(&mut self, follower: NodeId, differs_at: Option<Index>) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
-        progress.disputes = differs_at.is_some();
+        progress.has_diverged = differs_at.is_some();
         let Some(index) = differs_at else { return };
-        let disputes = |voter: NodeId| leader.progress.get(&voter).is_some_and(|progress| progress.disputes);
-        if self.members.current().is_majority(disputes) {
+        let has_diverged = |voter: NodeId| leader.progress.get(&voter).is_some_and(|progress| progress.has_diverged);
+        if self.members.current().is_majority(has_diverged) {
             self.halt_on_violation(format!(
                 "State Machine Safety (§5.4.3): after entry {index} the state machine of this leader differs from those of a majority"
             ));

@@ -24,11 +24,11 @@ pub(super) type Votes = BTreeMap<NodeId, bool>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct CampaignTimes {
     /// The tick at which the pre-vote began, or the election if there was no pre-vote.
-    began_at: Ticks,
+    started_at: Ticks,
     /// The tick at which this node's own vote became durable and its vote requests were sent.
     voted_at: Ticks,
-    /// The number of ticks from `began_at` to `voted_at`.
-    took_ticks: Ticks,
+    /// The number of ticks from the start of the campaign until this node's own vote was durable.
+    duration_ticks: Ticks,
     /// The tick at which vote or pre-vote requests were last sent.
     requested_at: Ticks,
     /// Whether a leadership transfer triggered the campaign.
@@ -46,16 +46,16 @@ impl Raft {
         self.election_timeout += self.campaign_delay();
     }
 
-    /// Returns the upper bound of the election timeout. The bound grows with each term that has no
-    /// leader. From the first such term, it also allows for several times the duration of the last
-    /// campaign. Otherwise nodes with slow disks or networks would keep interrupting each other's
-    /// campaigns.
+    /// Returns the upper bound of the election timeout, which backs off with each term that has no
+    /// leader. While backing off, the bound also allows for four times the duration of this node's
+    /// last campaign. Otherwise nodes with slow disks or networks would keep interrupting each
+    /// other's campaigns.
     fn longest_timeout(&self) -> Ticks {
         let longest = self.options.longest_election_timeout_after(self.terms_without_leader);
         if self.terms_without_leader == 0 {
             return longest;
         }
-        let measured = self.options.election_timeout_ticks + 4 * self.campaign.took_ticks;
+        let measured = self.options.election_timeout_ticks + 4 * self.campaign.duration_ticks;
         longest.max(measured.min(self.options.longest_election_timeout_after(u32::MAX)))
     }
 
@@ -65,17 +65,18 @@ impl Raft {
 
     /// Returns the reason to refuse `candidate` in favor of an existing leader, if any.
     ///
-    /// A node refuses if it is the leader, or if it heard from another leader within the minimum
-    /// election timeout. A node that just restarted assumes that it did. Leases rely on this
-    /// refusal, even if the term has changed since.
-    pub(super) fn protects_leader_from(&self, candidate: NodeId) -> Option<VoteRefusal> {
+    /// A node refuses if it is the leader, or if it heard from a leader within the minimum election
+    /// timeout. A node that just restarted also refuses, because it may have heard from a leader
+    /// before the restart. Leader leases rely on these refusals, so they apply even if the term has
+    /// changed.
+    pub(super) fn leader_stickiness_refusal(&self, candidate: NodeId) -> Option<VoteRefusal> {
         if !mutant!("support_candidate_despite_leader", self.options.check_quorum, false) {
             return None;
         }
         if mutant!("leader_supports_candidate", self.is_leader(), false) {
             return Some(VoteRefusal::HearsLeader(self.options.id));
         }
-        if mutant!("restart_forgets_lease", self.now < self.votes_from, false) {
+        if mutant!("restart_forgets_lease", self.now < self.may_vote_at, false) {
             return Some(VoteRefusal::JustStarted);
         }
         let (leader, heard_at) = self.last_leader_contact?;
@@ -88,10 +89,10 @@ impl Raft {
             return self.resend_vote_requests();
         }
         let waited_ticks = self.election_elapsed();
-        // A restarted node must not vote before `votes_from`, even for itself, because a lease that
-        // it granted may still be valid. It may start one tick early, as the pre-vote takes that
-        // tick.
-        let can_campaign = self.can_campaign() && self.now + 1 >= self.votes_from;
+        // A restarted node must not vote before `may_vote_at`, even for itself, because a leader's
+        // lease may still depend on this node not voting. The campaign may start one tick earlier,
+        // because it begins with a pre-vote.
+        let can_campaign = self.can_campaign() && self.now + 1 >= self.may_vote_at;
         self.reset_election_timer();
         if mutant!("removal_ignored_in_quarantine", self.quarantine.is_active(), false) {
             self.probe_for_removal();
@@ -99,13 +100,13 @@ impl Raft {
         if !can_campaign {
             return;
         }
-        if mutant!("learner_campaigns", !self.members.may_lead(self.options.id, self.commit), false) {
+        if mutant!("learner_campaigns", !self.members.may_stand_for_election(self.options.id, self.commit), false) {
             return self.probe_for_removal();
         }
         self.emit(EventKind::ElectionTimeout { waited_ticks });
         // A pre-candidate is retrying the same campaign, so keep its start time.
         if !matches!(self.role, RoleState::PreCandidate(_)) {
-            self.campaign.began_at = self.now;
+            self.campaign.started_at = self.now;
         }
         if self.options.pre_vote { self.start_pre_vote() } else { self.campaign(false) }
     }
@@ -126,9 +127,9 @@ impl Raft {
             _ => return,
         };
         self.campaign.requested_at = self.now;
-        let is_pre = matches!(self.role, RoleState::PreCandidate(_));
+        let is_pre_vote = matches!(self.role, RoleState::PreCandidate(_));
         for voter in silent {
-            if is_pre {
+            if is_pre_vote {
                 self.send_after(voter, self.hard_state.current_term.next(), Message::PreVote { last }, None);
             } else if self.campaign.by_transfer {
                 self.send(voter, Message::TransferVote { last });
@@ -145,7 +146,7 @@ impl Raft {
             self.unsynced.front().is_some_and(|(_, requested_at)| self.now - requested_at >= self.election_timeout);
         !self.quarantine.is_active()
             && self.installing.is_none()
-            && !self.wait_for_disk
+            && !self.is_disk_stalled
             && !disk_stuck
             && !self.is_vote_pending()
             && !self.removed
@@ -171,7 +172,7 @@ impl Raft {
     /// transfer.
     pub(super) fn campaign(&mut self, by_transfer: bool) {
         if by_transfer {
-            self.campaign.began_at = self.now;
+            self.campaign.started_at = self.now;
         }
         self.campaign.by_transfer = by_transfer;
         let term = self.hard_state.current_term.next();
@@ -182,8 +183,8 @@ impl Raft {
         self.votes = Some(Votes::new());
         self.role = RoleState::Candidate;
         self.emit(EventKind::BecameCandidate);
-        // Writes complete in order, so once the vote is durable and the requests go out, the log is
-        // also durable up to `last`.
+        // The vote requests may advertise log entries that are not durable yet. This is safe: the
+        // requests are sent only after the vote is written, and disk writes complete in order.
         let last = self.log.last();
         for voter in self.other_voters() {
             self.send(voter, if by_transfer { Message::TransferVote { last } } else { Message::RequestVote { last } });
@@ -209,7 +210,7 @@ impl Raft {
         if self.votes.is_some() {
             self.campaign.voted_at = self.now;
             self.campaign.requested_at = self.now;
-            self.campaign.took_ticks = self.now - self.campaign.began_at;
+            self.campaign.duration_ticks = self.now - self.campaign.started_at;
         }
         self.reset_election_timer();
         if let Some(votes) = &mut self.votes {
@@ -220,7 +221,7 @@ impl Raft {
 
     /// Returns the reason to refuse a candidate whose log ends at `last`, or `None` if that log is
     /// acceptable.
-    fn refusal_for(&self, last: LogPosition) -> Option<VoteRefusal> {
+    fn log_refusal(&self, last: LogPosition) -> Option<VoteRefusal> {
         if mutant!("vote_in_quarantine", self.quarantine.forbids_vote(last), false) {
             return Some(VoteRefusal::Quarantined);
         }
@@ -239,12 +240,12 @@ impl Raft {
         let refusal = if campaign_term <= self.hard_state.current_term {
             Some(VoteRefusal::OldTerm)
         } else {
-            self.protects_leader_from(candidate).or_else(|| self.refusal_for(last))
+            self.leader_stickiness_refusal(candidate).or_else(|| self.log_refusal(last))
         };
         let granted = refusal.is_none();
         match refusal {
             None => self.emit(EventKind::PreVoteGranted { candidate }),
-            Some(why) => self.emit(EventKind::VoteRefused { candidate, pre: true, why }),
+            Some(reason) => self.emit(EventKind::VoteRefused { candidate, pre: true, why: reason }),
         }
         let (term, after) =
             if granted { (campaign_term, None) } else { (self.hard_state.current_term, self.hard_state_barrier()) };
@@ -252,8 +253,9 @@ impl Raft {
     }
 
     pub(super) fn on_pre_vote_reply(&mut self, envelope: &Envelope, campaign_term: Term, granted: bool) {
-        // A refusal carries the voter's term, so that a node in a lower term can catch up (T-17). A
-        // late refusal must not make this node abandon a leader that it has found since.
+        // A pre-vote refusal carries the voter's term, so that a node in a lower term can catch up.
+        // Ignore that term if this node has found a leader in the meantime, because adopting the
+        // term would abandon that leader.
         let has_newer_term = !granted
             && envelope.term > self.hard_state.current_term
             && mutant!("late_pre_vote_drops_leader", self.leader.is_none(), true);
@@ -280,10 +282,10 @@ impl Raft {
                 Some(VoteRefusal::AlreadyVoted(other))
             }
             (_, Some(leader)) if leader != candidate => Some(VoteRefusal::HearsLeader(leader)),
-            (Some(_) | None, Some(_) | None) => self.refusal_for(last),
+            (Some(_) | None, Some(_) | None) => self.log_refusal(last),
         };
-        if let Some(why) = refusal {
-            self.emit(EventKind::VoteRefused { candidate, pre: false, why });
+        if let Some(reason) = refusal {
+            self.emit(EventKind::VoteRefused { candidate, pre: false, why: reason });
             return self.send(candidate, Message::RequestVoteReply { granted: false });
         }
         if self.hard_state.voted_for.is_none() {
@@ -381,10 +383,10 @@ impl Raft {
     /// disk is stalled while a majority of the other nodes makes progress.
     pub(super) fn check_quorum(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
-        let me = self.options.id;
+        let own_id = self.options.id;
         let timeout = self.options.longest_election_timeout_ticks();
         let in_contact = |voter: NodeId| {
-            voter == me || leader.progress.get(&voter).is_some_and(|peer| peer.silent_ticks(self.now) < timeout)
+            voter == own_id || leader.progress.get(&voter).is_some_and(|peer| peer.silent_ticks(self.now) < timeout)
         };
         let lost_quorum = self.options.check_quorum && !self.members.current().is_majority(in_contact);
         if mutant!("no_check_quorum", lost_quorum, false) {
@@ -398,7 +400,7 @@ impl Raft {
             .current()
             .is_majority(|voter| leader.progress.get(&voter).is_some_and(|peer| peer.counted_match() > durable));
         if mutant!("lead_with_stalled_disk", stalled && others_progress, false) {
-            self.wait_for_disk = true;
+            self.is_disk_stalled = true;
             self.step_down(StepDownReason::DiskStalled, None);
         }
     }

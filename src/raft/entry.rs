@@ -1,6 +1,6 @@
 //! Log entries (paper §5.3) and the hash chain that links them.
 //!
-//! Entries with the same `chain` have identical log prefixes, so one comparison verifies Log
+//! Each entry stores a hash of the whole log up to itself. Comparing two such hashes verifies Log
 //! Matching (Figure 3) and detects corruption.
 
 use bytes::Bytes;

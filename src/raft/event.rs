@@ -90,7 +90,8 @@ pub enum VoteRefusal {
     LogBehind,
     /// The voter has contact with this leader (thesis 4.2.3, 6.2).
     HearsLeader(NodeId),
-    /// The voter's own log may be incomplete.
+    /// The voter may have lost log entries, so it cannot be sure that the candidate's log is up to
+    /// date.
     Quarantined,
     /// The voter just started, so an earlier leader's lease may still be valid (thesis 6.4.1).
     JustStarted,

@@ -45,13 +45,14 @@ pub struct Options {
     /// Enables CheckQuorum (thesis 6.2): a leader steps down if a majority stops responding, and a
     /// node that hears from a leader refuses candidates.
     pub check_quorum: bool,
-    /// Enables lease reads. A voter then withholds its vote for the minimum election timeout after
-    /// starting (thesis 6.4.1).
+    /// Enables lease reads (thesis 6.4.1). A restarted node then refuses to vote for one minimum
+    /// election timeout, because a leader's lease may still be valid.
     pub leases: bool,
-    /// The highest entry version this node supports: [`VERSION`], except in upgrade tests.
+    /// The highest log format version that this node can read. It is [`VERSION`], except in upgrade
+    /// tests.
     pub reads: u16,
-    /// The highest entry version that all initial members are known to support. Independently
-    /// started nodes begin with 1 and negotiate a higher version after connecting.
+    /// The highest log format version that all initial members are known to support. Nodes that are
+    /// started separately begin at version 1, and negotiate a higher version after connecting.
     pub log_version: u16,
     /// Maximum clock drift between members, in thousandths. Leases are shortened accordingly.
     pub clock_drift_permille: u32,
@@ -77,9 +78,9 @@ pub struct Options {
     pub snapshot_bytes: u64,
     /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
     pub keep_entries: u64,
-    /// Bytes of applied entries to keep in memory. The limit applies only if the snapshot is more
-    /// than four times as large as the limit. A leader also keeps any entries that a follower still
-    /// needs.
+    /// The maximum bytes of applied entries to keep in memory. Entries are evicted only for large
+    /// state machines, whose snapshot exceeds four times this value. A leader never evicts entries
+    /// that a follower still needs.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
@@ -139,16 +140,16 @@ impl Options {
 /// lowers them so that its small clusters reach them too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FixedLimits {
-    /// The maximum number of pending reads, applied separately to local clients and to a leader's
-    /// queue.
+    /// The maximum number of pending reads on a node. A leader applies the same limit to the queue
+    /// that holds reads forwarded by followers.
     pub(crate) reads_waiting: usize,
     /// The maximum number of state machine digests to keep.
     pub(crate) digests: usize,
-    /// The maximum size of the entries retained by `keep_entries`. The log is in memory, and a few
-    /// thousand large commands would take gigabytes.
+    /// The maximum bytes of entries kept for lagging followers after compaction. Limiting only
+    /// their number is not enough: a few thousand large commands would take gigabytes of memory.
     pub(crate) keep_bytes: u64,
-    /// After a snapshot larger than this, the next snapshot is delayed until the log has grown by a
-    /// quarter of the previous snapshot's size.
+    /// The size above which a snapshot counts as large. After a large snapshot, the log must grow
+    /// by a quarter of that snapshot's size before the next one is taken.
     pub(crate) large_snapshot_bytes: u64,
     /// The minimum size of a follower's flow control window.
     pub(crate) flow_bytes_min: u64,
@@ -194,7 +195,8 @@ pub struct Recovered {
     pub entries: Vec<Entry>,
     /// The reason the log may be incomplete, or `None` if it is intact.
     pub quarantine: Option<String>,
-    /// If the log has lost entries, the position at which it used to end, if known exactly.
+    /// The position of the last log entry before a data loss. `None` if nothing was lost or the
+    /// exact position is unknown.
     pub promised: Option<LogPosition>,
 }
 
@@ -228,8 +230,8 @@ pub struct ChangeMembers {
     pub ticket: Ticket,
     /// The changes, which take effect together.
     pub changes: Vec<MemberChange>,
-    /// The expected index of the active configuration. A mismatch rejects the request, which makes
-    /// retries safe.
+    /// The log index of the configuration that this request is based on. The request is rejected if
+    /// the members have changed since, which makes retries safe.
     pub decided_on: Option<Index>,
 }
 
@@ -323,7 +325,7 @@ pub struct Persist {
 pub struct SnapshotPiece {
     /// Last entry of the snapshot.
     pub last: LogPosition,
-    /// The byte offset in the body. Zero starts a new body, and any other offset continues it.
+    /// The byte offset of this chunk in the snapshot. Offset zero starts a new snapshot file.
     pub offset: u64,
     /// The contents of this part of the snapshot.
     pub bytes: Bytes,
@@ -369,8 +371,7 @@ pub enum Outcome {
         /// Bytes in the leader's log that are not yet committed or not yet applied.
         uncommitted_bytes: u64,
     },
-    /// The client may now read the state machine, and the read is linearizable. Holds the applied
-    /// index.
+    /// A read of the state machine is now linearizable. The value is the node's applied index.
     ReadReady(Index),
     /// No leader has confirmed the read. The client can retry.
     ReadAborted {
@@ -394,7 +395,8 @@ pub struct Effects {
     pub replies: Vec<(Ticket, Outcome)>,
     /// Events since the last call, in order.
     pub events: Vec<Event>,
-    /// A snapshot to take of the state machine, before `apply` is applied.
+    /// A request to snapshot the state machine. Take the snapshot before applying the entries in
+    /// the `apply` field.
     pub take_snapshot: Option<SnapshotRequest>,
     /// Chunks of the newest snapshot to read for followers.
     pub read_chunks: Vec<ChunkRequest>,

@@ -8,27 +8,27 @@ use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Raft, RoleState};
 
 /// The state before a step, used to check that the step does not move it backwards.
-pub(super) struct Before {
+pub(super) struct StateBeforeStep {
     term: Term,
     voted_for: Option<NodeId>,
     commit: Index,
     applied: Index,
-    led: Option<(Term, LogPosition)>,
+    leader_log_end: Option<(Term, LogPosition)>,
 }
 
-impl Before {
-    pub(super) fn of(raft: &Raft) -> Self {
+impl StateBeforeStep {
+    pub(super) fn capture(raft: &Raft) -> Self {
         Self {
             term: raft.hard_state.current_term,
             voted_for: raft.hard_state.voted_for,
             commit: raft.commit,
             applied: raft.applied,
-            led: raft.is_leader().then(|| (raft.hard_state.current_term, raft.log.last())),
+            leader_log_end: raft.is_leader().then(|| (raft.hard_state.current_term, raft.log.last())),
         }
     }
 }
 
-pub(super) fn check(raft: &Raft, before: &Before) {
+pub(super) fn check(raft: &Raft, before: &StateBeforeStep) {
     let term = raft.hard_state.current_term;
     assert!(term >= before.term, "current_term fell from {} to {term}", before.term);
     assert!(
@@ -64,8 +64,8 @@ pub(super) fn check(raft: &Raft, before: &Before) {
     );
     let RoleState::Leader(leader) = &raft.role else { return };
     assert!(!raft.quarantine.is_active(), "this node leads term {term} in quarantine");
-    if let Some((led, end)) = before.led
-        && led == term
+    if let Some((leader_term, end)) = before.leader_log_end
+        && leader_term == term
     {
         assert!(raft.log.contains(end), "a leader removed or changed its own entry {end} (Leader Append-Only)");
     }

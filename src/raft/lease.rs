@@ -26,15 +26,15 @@ pub(super) struct Lease {
     /// The round number and send time (in microseconds) of each recent heartbeat round. The round
     /// numbers are consecutive.
     sent: VecDeque<(u64, u64)>,
-    /// Whether the leader has sent `TimeoutNow`. The target may campaign at any later time and
-    /// voters will not refuse it, so the lease is void for the rest of the term.
-    given_up: bool,
+    /// Whether the leader has sent `TimeoutNow` to transfer its leadership. The transfer target
+    /// could then be elected at any time, so the lease is invalid for the rest of the term.
+    is_revoked: bool,
 }
 
 impl Lease {
-    /// Records a heartbeat round, and drops the rounds sent before `useful_from_us`.
-    pub(super) fn record_round(&mut self, round: u64, now_us: u64, useful_from_us: u64) {
-        while self.sent.front().is_some_and(|(_, sent_at_us)| *sent_at_us < useful_from_us) {
+    /// Records a heartbeat round, and drops the rounds sent before `keep_from_us`.
+    pub(super) fn record_round(&mut self, round: u64, now_us: u64, keep_from_us: u64) {
+        while self.sent.front().is_some_and(|(_, sent_at_us)| *sent_at_us < keep_from_us) {
             self.sent.pop_front();
         }
         self.sent.push_back((round, now_us));
@@ -47,20 +47,20 @@ impl Lease {
     }
 }
 
-/// Returns the first tick at which a restarted node may vote. Until then, a lease that it granted
-/// before the restart may still be valid.
-pub(super) fn votes_from(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
-    let before = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
-    let promised = before.max(if options.leases { options.election_timeout_ticks } else { 0 });
+/// Returns the first tick at which a restarted node may vote. The node may have acknowledged a
+/// heartbeat just before the restart, and an earlier vote could break that leader's lease.
+pub(super) fn may_vote_at(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
+    let earlier_timeout = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
+    let wait_ticks = earlier_timeout.max(if options.leases { options.election_timeout_ticks } else { 0 });
     // Add one tick, because the node may have started just before a tick boundary.
-    if promised > 0 && recovered.current_term > Term::ZERO { promised + 1 } else { 0 }
+    if wait_ticks > 0 && recovered.current_term > Term::ZERO { wait_ticks + 1 } else { 0 }
 }
 
 impl Raft {
     /// Returns the lease duration in microseconds. One tick is subtracted, because voters count
     /// whole ticks and may receive the heartbeat just before a tick boundary.
     pub(super) fn lease_us(&self) -> u64 {
-        let promised_us = mutant!(
+        let timeout_us = mutant!(
             "lease_of_longest_timeout",
             self.options.election_timeout_ticks,
             self.options.longest_election_timeout_ticks()
@@ -68,7 +68,7 @@ impl Raft {
         .saturating_sub(1)
             * TICK_US;
         let drift_permille = mutant!("lease_without_drift_margin", self.options.clock_drift_permille.min(1000), 0);
-        promised_us * u64::from(1000 - drift_permille) / 1000
+        timeout_us * u64::from(1000 - drift_permille) / 1000
     }
 
     /// Returns when this node's leader lease expires, in microseconds of cluster time, or `None` if
@@ -78,13 +78,17 @@ impl Raft {
         let RoleState::Leader(leader) = &self.role else { return None };
         if !self.options.leases
             || !self.options.check_quorum
-            || mutant!("lease_survives_transfer", leader.lease.given_up, false)
+            || mutant!("lease_survives_transfer", leader.lease.is_revoked, false)
         {
             return None;
         }
-        let me = self.options.id;
+        let own_id = self.options.id;
         let acked_round = |voter| {
-            if voter == me { leader.round } else { leader.progress.get(&voter).map_or(0, |progress| progress.round) }
+            if voter == own_id {
+                leader.round
+            } else {
+                leader.progress.get(&voter).map_or(0, |progress| progress.round)
+            }
         };
         let round = self.members.current().reached_by_majority(acked_round);
         let from_us = mutant!("lease_from_reply", leader.lease.sent_at_us(round)?, self.clock.now_us);
@@ -93,9 +97,8 @@ impl Raft {
 
     /// Serves a read from the leader's lease, or falls back to ReadIndex if there is no lease.
     pub(super) fn on_lease_read(&mut self, ticket: Ticket) {
-        let mark_window_full =
-            mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
-        if mark_window_full
+        let is_full = mutant!("unbounded_lease_reads", self.pending_reads() >= self.limits.reads_waiting, false);
+        if is_full
             || self.lease_until_us().is_none()
             || mutant!("lease_read_before_noop", !self.has_committed_own_term(), false)
         {
@@ -110,9 +113,9 @@ impl Raft {
         if let RoleState::Leader(leader) = &self.role { leader.lease.sent.len() } else { 0 }
     }
 
-    pub(super) fn give_up_lease(&mut self) {
+    pub(super) fn revoke_lease(&mut self) {
         if let RoleState::Leader(leader) = &mut self.role {
-            leader.lease.given_up = true;
+            leader.lease.is_revoked = true;
         }
     }
 }

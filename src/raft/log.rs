@@ -8,8 +8,8 @@
 //! compacted.
 //!
 //! The log tracks which entries are unwritten, being written, and durable. Writes are numbered, and
-//! an entry is durable only when its own write completes. So the late completion of an earlier
-//! write cannot mark an overwritten suffix as durable.
+//! an entry is durable only when its own write completes. This matters after a truncation: when the
+//! write of the removed entries completes, their replacements must not count as durable.
 //!
 //! Indexes have no gaps, terms never decrease, and every entry extends the hash chain. Truncation
 //! never removes a committed entry.
@@ -26,7 +26,7 @@ use crate::util::mutants::mutant;
 
 /// The number of compacted entries to free per compaction and per tick, rounded up to whole
 /// batches.
-const FREED_AT_ONCE: usize = 256;
+const GARBAGE_ENTRIES_PER_STEP: usize = 256;
 
 /// A disk write that is not durable yet, and the index at which the log ends after that write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(super) struct Log {
     /// The entries in memory, as non-empty batches keyed by their first index for binary search.
     batches: VecDeque<(Index, Batch)>,
     /// A leader's newest entries, which follow `batches` and have not been put in a batch yet.
-    open: Vec<Entry>,
+    unbatched: Vec<Entry>,
     /// The first index of each term, so that finding a conflict hint does not scan the entries.
     terms: Vec<TermRun>,
     /// The total size of the entries in memory.
@@ -56,7 +56,7 @@ pub(super) struct Log {
     pending: VecDeque<PendingWrite>,
     durable: Index,
     /// Compacted entries that are not freed yet: freeing a long log at once would stall the node.
-    unfreed: VecDeque<Batch>,
+    garbage: VecDeque<Batch>,
 }
 
 impl Log {
@@ -66,18 +66,18 @@ impl Log {
             base,
             first_index: base.position.index.next(),
             batches: VecDeque::new(),
-            open: Vec::new(),
+            unbatched: Vec::new(),
             terms: Vec::new(),
             bytes: 0,
             changed_from: None,
             truncated: false,
             pending: VecDeque::new(),
             durable: base.position.index,
-            unfreed: VecDeque::new(),
+            garbage: VecDeque::new(),
         };
         let mut entries = entries.into_iter();
         while entries.len() > 0 {
-            log.append_batch(entries.by_ref().take(FREED_AT_ONCE).collect());
+            log.append_batch(entries.by_ref().take(GARBAGE_ENTRIES_PER_STEP).collect());
         }
         log.changed_from = None;
         log.durable = log.last().index;
@@ -88,7 +88,8 @@ impl Log {
         self.base
     }
 
-    /// Returns the base that the log would have if it were compacted up to `index`.
+    /// Returns the position and chain hash of the entry at `index`. The log needs both after
+    /// compacting up to that entry.
     pub(super) fn base_at(&self, index: Index) -> Option<Base> {
         Some(Base { position: LogPosition { index, term: self.term_at(index)? }, chain: self.chain_at(index)? })
     }
@@ -99,7 +100,7 @@ impl Log {
     }
 
     fn last_entry(&self) -> Option<&Entry> {
-        self.open.last().or_else(|| self.batches.back()?.1.last())
+        self.unbatched.last().or_else(|| self.batches.back()?.1.last())
     }
 
     pub(super) fn last(&self) -> LogPosition {
@@ -118,7 +119,7 @@ impl Log {
         self.bytes
     }
 
-    /// Returns the minimum version required to read the entries in memory.
+    /// Returns the minimum log format version required to read the entries in memory.
     pub(super) fn version(&self) -> u16 {
         version_of(self.entries_from(Index::ZERO))
     }
@@ -129,9 +130,9 @@ impl Log {
         self.entries_from(after.next()).take(count).map(Entry::cost_bytes).sum()
     }
 
-    /// Finds the longest run of entries that ends at `last` and stays within `entries_max` and
-    /// `bytes_max`. Returns the index just before that run.
-    pub(super) fn before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
+    /// Finds the compaction point that keeps as many entries as `entries_max` and `bytes_max`
+    /// allow, counting back from index `last`. Returns the last index that is not kept.
+    pub(super) fn index_before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
         let mut index = last;
         let mut bytes = 0;
         while let Some(entry) = self.get(index).filter(|_| last.0 - index.0 < entries_max) {
@@ -164,8 +165,8 @@ impl Log {
     }
 
     pub(super) fn get(&self, index: Index) -> Option<&Entry> {
-        if let Some(offset) = self.open.first().and_then(|first| index.0.checked_sub(first.index.0)) {
-            return self.open.get(offset as usize);
+        if let Some(offset) = self.unbatched.first().and_then(|first| index.0.checked_sub(first.index.0)) {
+            return self.unbatched.get(offset as usize);
         }
         let (slot, offset) = self.locate(index)?;
         self.batches[slot].1.get(offset)
@@ -174,14 +175,15 @@ impl Log {
     /// Iterates over the entries in memory, starting at index `from`.
     fn entries_from(&self, from: Index) -> impl Iterator<Item = &Entry> {
         let slot = self.locate(from).map_or(0, |(slot, _)| slot);
-        let parts = self.batches.range(slot..).map(|(_, batch)| &**batch).chain([&*self.open]);
+        let parts = self.batches.range(slot..).map(|(_, batch)| &**batch).chain([&*self.unbatched]);
         parts.flat_map(move |part| {
             let before = part.first().map_or(0, |first| from.0.saturating_sub(first.index.0));
             part.get(before as usize..).unwrap_or_default()
         })
     }
 
-    /// Returns the term of the entry at `index`, which may be the base.
+    /// Returns the term of the entry at `index`. Also works for the entry just before the first one
+    /// in memory.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.position.index {
             return Some(self.base.position.term);
@@ -208,7 +210,7 @@ impl Log {
         if index <= self.base.position.index {
             return self.base.position;
         }
-        // Terms never decrease, so the runs with a term of at most `term` form a prefix.
+        // Terms never decrease along the log, so a binary search finds the last matching term.
         let runs = self.terms.partition_point(|run| run.term <= term && run.first <= index);
         if runs == 0 {
             return self.base.position;
@@ -239,18 +241,18 @@ impl Log {
         let fits = self.contains(entry.position())
             && self.chain_at(entry.index.previous()).is_some_and(|before| entry.continues(before));
         if fits {
-            self.change(entry.index, |ours| *ours = entry.clone());
+            self.modify_entry(entry.index, |ours| *ours = entry.clone());
         }
     }
 
     /// Overwrites the chain hash of the in-memory entry at `index`.
     pub(super) fn repair_chain(&mut self, index: Index, chain: Digest) {
-        self.change(index, |entry| entry.chain = chain);
+        self.modify_entry(index, |entry| entry.chain = chain);
     }
 
     /// Modifies the entry at `index`, if it is in memory. The batch is copied, so existing clones
     /// of the batch are unaffected.
-    fn change(&mut self, index: Index, change: impl FnOnce(&mut Entry)) {
+    fn modify_entry(&mut self, index: Index, change: impl FnOnce(&mut Entry)) {
         let Some(old) = self.get(index).cloned() else { return };
         let mut new = old.clone();
         change(&mut new);
@@ -258,7 +260,7 @@ impl Log {
             return;
         }
         self.bytes = self.bytes + new.cost_bytes() - old.cost_bytes();
-        self.close_batch();
+        self.batch_new_entries();
         let (slot, offset) = self.locate(index).expect("the entry is in memory");
         let mut entries = self.batches[slot].1.to_vec();
         entries[offset] = new;
@@ -268,7 +270,7 @@ impl Log {
     /// Returns the entries starting at `from`, within both limits. The first entry is included even
     /// if it exceeds `bytes_max`.
     pub(super) fn slice(&mut self, from: Index, entries_max: usize, bytes_max: u64) -> Batch {
-        self.close_batch();
+        self.batch_new_entries();
         let Some((slot, offset)) = self.locate(from) else { return Batch::default() };
         let mut bytes = 0;
         let fitting = self.entries_from(from).take(entries_max).take_while(|entry| {
@@ -281,7 +283,7 @@ impl Log {
         if offset + count <= batch.len() {
             return batch.slice(offset..offset + count);
         }
-        // A range has an exact length, so this allocates only once.
+        // Iterate over `0..count`, whose length is known, so that `collect` allocates only once.
         let mut entries = self.entries_from(from);
         (0..count).map(|_| entries.next().expect("the log should have `count` entries").clone()).collect()
     }
@@ -289,20 +291,20 @@ impl Log {
     /// Appends an entry that this node created as leader.
     pub(super) fn append(&mut self, entry: Entry) {
         debug_assert!(entry.continues(self.last_chain()), "{} does not continue the chain", entry.position());
-        self.admit(std::slice::from_ref(&entry));
-        self.open.push(entry);
+        self.record_appended(std::slice::from_ref(&entry));
+        self.unbatched.push(entry);
     }
 
     /// Appends entries whose hash chain the caller has verified.
     pub(super) fn append_batch(&mut self, batch: Batch) {
-        self.close_batch();
-        self.admit(&batch);
+        self.batch_new_entries();
+        self.record_appended(&batch);
         self.push_batch(batch);
     }
 
-    /// Validates entries that are about to be appended, and updates the term runs, size and change
-    /// tracking.
-    fn admit(&mut self, entries: &[Entry]) {
+    /// Checks that `entries` continue the log, and records their terms, their size and the need to
+    /// write them to disk.
+    fn record_appended(&mut self, entries: &[Entry]) {
         let mut last = self.last();
         for entry in entries {
             assert_eq!(entry.index, last.index.next(), "a log has no gaps: after {last} comes {}", entry.position());
@@ -316,18 +318,18 @@ impl Log {
         }
     }
 
-    /// Moves the leader's newest, unbatched entries (`open`) into a batch, so that they can be
+    /// Moves the leader's newest, unbatched entries (`unbatched`) into a batch, so that they can be
     /// shared.
-    fn close_batch(&mut self) {
-        if !self.open.is_empty() {
-            let batch = self.open.drain(..).collect();
+    fn batch_new_entries(&mut self) {
+        if !self.unbatched.is_empty() {
+            let batch = self.unbatched.drain(..).collect();
             self.push_batch(batch);
         }
     }
 
     fn push_batch(&mut self, batch: Batch) {
         let Some(first) = batch.first().map(|entry| entry.index) else { return };
-        self.free(batch.len());
+        self.drop_garbage(batch.len());
         // With an in-process transport, a follower receives slices of the leader's batches. Merge
         // adjacent slices back into one batch.
         if !self.batches.back_mut().is_some_and(|(_, newest)| newest.try_extend(&batch)) {
@@ -336,19 +338,19 @@ impl Log {
     }
 
     /// Frees at least `count` compacted entries, or all of them if there are fewer.
-    fn free(&mut self, mut count: usize) {
+    fn drop_garbage(&mut self, mut count: usize) {
         while count > 0
-            && let Some(batch) = self.unfreed.pop_front()
+            && let Some(batch) = self.garbage.pop_front()
         {
             count = count.saturating_sub(batch.len());
         }
     }
 
     /// Frees a bounded number of compacted entries.
-    pub(super) fn free_some(&mut self) {
-        self.free(FREED_AT_ONCE);
-        if self.unfreed.is_empty() {
-            self.unfreed.shrink_to_fit();
+    pub(super) fn drop_some_garbage(&mut self) {
+        self.drop_garbage(GARBAGE_ENTRIES_PER_STEP);
+        if self.garbage.is_empty() {
+            self.garbage.shrink_to_fit();
         }
     }
 
@@ -356,7 +358,7 @@ impl Log {
     pub(super) fn truncate(&mut self, from: Index, commit: Index) -> Index {
         assert!(from > commit, "entry {from} is committed ({commit}) and cannot be removed");
         let last = self.last().index;
-        self.close_batch();
+        self.batch_new_entries();
         let (slot, keep) = self.locate(from).expect("what is removed lies above the compaction boundary");
         self.bytes -= self.bytes_between(from.previous(), last);
         let kept = self.batches[slot].1.slice(0..keep);
@@ -383,9 +385,9 @@ impl Log {
             let bytes_max = bytes_max + self.bytes_between(applied, self.last().index);
             let mut excess = self.bytes.saturating_sub(bytes_max);
             let evicted = self.entries_from(Index::ZERO).take_while(|entry| {
-                let is_needed = excess > 0;
+                let is_over_limit = excess > 0;
                 excess = excess.saturating_sub(entry.cost_bytes());
-                is_needed && entry.index <= last
+                is_over_limit && entry.index <= last
             });
             if let Some(to) = evicted.last().map(|entry| entry.index) {
                 self.evict_to(to);
@@ -401,12 +403,14 @@ impl Log {
     /// Evicts the entries up to and including `to`. Does nothing if `to` is not in memory.
     fn evict_to(&mut self, to: Index) {
         let Some(base) = self.base_at(to) else { return };
-        self.close_batch();
+        self.batch_new_entries();
         self.bytes -= self.bytes_between(self.base.position.index, to);
         self.base = base;
         let next = to.next();
-        while let Some((_, gone)) = self.batches.pop_front_if(|(first, batch)| first.0 + batch.len() as u64 <= next.0) {
-            self.unfreed.push_back(gone);
+        while let Some((_, removed)) =
+            self.batches.pop_front_if(|(first, batch)| first.0 + batch.len() as u64 <= next.0)
+        {
+            self.garbage.push_back(removed);
         }
         if let Some((first, batch)) = self.batches.front_mut() {
             batch.advance((next.0 - first.0) as usize);
@@ -417,12 +421,12 @@ impl Log {
     /// Removes the entries up to and including `to`, which is in the log.
     pub(super) fn compact(&mut self, to: Index) {
         self.evict_to(to);
-        self.free_some();
+        self.drop_some_garbage();
         self.first_index = to.next();
-        let gone = self.terms.partition_point(|run| run.first <= to);
-        if gone > 0 {
-            let straddling = self.terms[gone - 1];
-            self.terms.drain(..gone);
+        let removed = self.terms.partition_point(|run| run.first <= to);
+        if removed > 0 {
+            let straddling = self.terms[removed - 1];
+            self.terms.drain(..removed);
             let next = to.next();
             if to < self.last().index && self.terms.first().is_none_or(|run| run.first > next) {
                 self.terms.insert(0, TermRun { first: next, term: straddling.term });
@@ -430,7 +434,8 @@ impl Log {
         }
     }
 
-    /// Replaces the log with an empty one that starts after `base`. The base must be durable.
+    /// Replaces the log with an empty one that starts after the entry `base`. A durable snapshot
+    /// must cover that entry.
     pub(super) fn reset(&mut self, base: Base) {
         *self = Self::recovered(base, Vec::new());
     }
@@ -440,9 +445,9 @@ impl Log {
     pub(super) fn take_changes(&mut self, number: u64) -> (Option<Index>, Batch) {
         let Some(from) = self.changed_from.take() else { return (None, Batch::default()) };
         let entries = self.slice(from, usize::MAX, u64::MAX);
-        let cut = std::mem::take(&mut self.truncated).then_some(from);
+        let truncate_from = std::mem::take(&mut self.truncated).then_some(from);
         self.pending.push_back(PendingWrite { number, last: self.last().index });
-        (cut, entries)
+        (truncate_from, entries)
     }
 
     pub(super) fn has_changes(&self) -> bool {
@@ -459,7 +464,7 @@ impl Log {
 
     /// Returns the number of the write that will make `index` durable, or `None` if the entry is
     /// already durable or not yet part of a write.
-    pub(super) fn durable_after(&self, index: Index) -> Option<u64> {
+    pub(super) fn pending_write_for(&self, index: Index) -> Option<u64> {
         if index <= self.durable {
             return None;
         }
@@ -472,7 +477,7 @@ impl super::Raft {
     /// detected. Returns `false` if there is no such entry.
     pub(crate) fn damage_log(&mut self) -> bool {
         let last = self.log.last_entry().map(|entry| entry.index);
-        last.map(|index| self.log.change(index, |entry| entry.chain.0 ^= 1)).is_some()
+        last.map(|index| self.log.modify_entry(index, |entry| entry.chain.0 ^= 1)).is_some()
     }
 }
 
@@ -495,40 +500,40 @@ mod tests {
         (0..4).map(entry).collect()
     }
 
-    /// Applies the same random operation to `log` and to `list`, its reference model.
-    fn change_both(log: &mut Log, list: &mut Vec<Entry>, rng: &mut Rng) {
+    /// Applies the same random operation to `log` and to `model`, its reference model.
+    fn apply_random_operation(log: &mut Log, model: &mut Vec<Entry>, rng: &mut Rng) {
         let new = next_entries(log, rng);
         let cut = rng.below(5) as usize;
-        let slot = rng.below(list.len().max(1) as u64) as usize;
-        match (rng.below(7), list.get(slot).map(|entry| entry.index)) {
+        let slot = rng.below(model.len().max(1) as u64) as usize;
+        match (rng.below(7), model.get(slot).map(|entry| entry.index)) {
             (0, Some(index)) => {
                 log.truncate(index, Index::ZERO);
-                list.truncate(slot);
+                model.truncate(slot);
             }
             (1, Some(index)) => {
                 log.compact(index);
-                list.drain(..=slot);
+                model.drain(..=slot);
             }
             (2, Some(index)) => {
                 let bytes_max = rng.below(300);
                 log.evict(index, log.last().index, bytes_max);
-                while list.first().is_some_and(|first| first.index <= index) && bytes_of(list) > bytes_max {
-                    list.remove(0);
+                while model.first().is_some_and(|first| first.index <= index) && bytes_of(model) > bytes_max {
+                    model.remove(0);
                 }
             }
             (3, Some(index)) => {
                 let shared = log.slice(index, 1, 0);
                 log.repair_chain(index, Digest(5));
-                assert_eq!(shared[0], list[slot], "an existing slice should not change");
-                list[slot].chain = Digest(5);
+                assert_eq!(shared[0], model[slot], "an existing slice should not change");
+                model[slot].chain = Digest(5);
             }
             (4, _) => {
-                list.extend_from_slice(&new[..cut]);
+                model.extend_from_slice(&new[..cut]);
                 new.into_iter().take(cut).for_each(|entry| log.append(entry));
             }
             _ => {
                 let batch = Batch::from(new);
-                list.extend_from_slice(&batch);
+                model.extend_from_slice(&batch);
                 log.append_batch(batch.slice(0..cut));
                 log.append_batch(batch.slice(cut..4));
             }
@@ -543,17 +548,17 @@ mod tests {
     fn log_behaves_like_vec_under_random_operations() {
         for seed in 0..100 {
             let mut log = Log::recovered(Base::default(), Vec::new());
-            let mut list = Vec::new();
+            let mut model = Vec::new();
             let mut rng = Rng::new(seed);
             for _ in 0..60 {
-                change_both(&mut log, &mut list, &mut rng);
+                apply_random_operation(&mut log, &mut model, &mut rng);
                 let base = log.base().position.index;
                 let got: Vec<_> = (0..log.last().index.0 + 3).filter_map(|index| log.get(Index(index))).collect();
-                assert_eq!(got, list.iter().collect::<Vec<_>>(), "seed {seed}");
-                assert_eq!((log.bytes(), log.last().index.0 - base.0), (bytes_of(&list), list.len() as u64));
-                let skipped = rng.below(list.len() as u64 + 2);
+                assert_eq!(got, model.iter().collect::<Vec<_>>(), "seed {seed}");
+                assert_eq!((log.bytes(), log.last().index.0 - base.0), (bytes_of(&model), model.len() as u64));
+                let skipped = rng.below(model.len() as u64 + 2);
                 let count = rng.below(12) as usize;
-                let wanted: Vec<_> = list.iter().skip(skipped as usize).take(count).cloned().collect();
+                let wanted: Vec<_> = model.iter().skip(skipped as usize).take(count).cloned().collect();
                 let after = Index(base.0 + skipped);
                 assert_eq!(log.bytes_between(after, Index(after.0 + count as u64)), bytes_of(&wanted), "seed {seed}");
                 // Call `slice` only some of the time, because it moves unbatched entries into a

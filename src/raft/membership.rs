@@ -32,19 +32,19 @@ const ROUNDS_MAX: u32 = 10;
 /// configuration therefore changes when a configuration entry is appended, and reverts when that
 /// entry is truncated. The configuration as of the applied index is also kept, for snapshots.
 #[derive(Clone, Debug)]
-pub(super) struct Members {
-    /// The oldest configuration still needed. It precedes all entries that a truncation could
-    /// remove or a future snapshot could end at.
+pub(super) struct ConfigurationHistory {
+    /// The oldest configuration that is still needed. Neither a log truncation nor a future
+    /// snapshot can reach back to an earlier one.
     oldest: Configuration,
     newer: Vec<Configuration>,
 }
 
-impl Members {
-    /// Recovers the configurations at startup. `first` is the cluster's initial configuration.
-    pub(super) fn recovered(first: &Configuration, snapshot: Option<&SnapshotMeta>, log: &[Entry]) -> Self {
+impl ConfigurationHistory {
+    /// Recovers the configurations at startup. `initial` is the cluster's initial configuration.
+    pub(super) fn recovered(initial: &Configuration, snapshot: Option<&SnapshotMeta>, log: &[Entry]) -> Self {
         let covered = snapshot.map_or(Index::ZERO, |meta| meta.last.index);
         let newer = log.iter().filter(|entry| entry.index > covered).filter_map(Configuration::of).collect();
-        Self { oldest: snapshot.map_or(first, |meta| &meta.configuration).clone(), newer }
+        Self { oldest: snapshot.map_or(initial, |meta| &meta.configuration).clone(), newer }
     }
 
     /// Returns the active configuration.
@@ -57,10 +57,10 @@ impl Members {
         self.newer.iter().rev().find(|newer| newer.index() <= index).unwrap_or(&self.oldest)
     }
 
-    /// Returns whether `node` may campaign: it is a voter in the last committed configuration or in
-    /// any later one. Otherwise a node with the most up-to-date log could block every other
-    /// candidate while being unable to lead (thesis 4.2.2).
-    pub(super) fn may_lead(&self, node: NodeId, commit: Index) -> bool {
+    /// Returns whether `node` is a voter in the last committed configuration or in a later one. A
+    /// voter must be able to campaign until its removal commits, because it may be the only node
+    /// whose log is recent enough to win (thesis 4.2.2).
+    pub(super) fn may_stand_for_election(&self, node: NodeId, commit: Index) -> bool {
         let committed = self.at(commit);
         let later = self.newer.iter().filter(|newer| newer.index() > commit);
         std::iter::once(committed).chain(later).any(|configuration| configuration.is_voter(node))
@@ -79,13 +79,13 @@ impl Members {
     }
 
     /// Drops the configurations that were superseded at or before `index`.
-    pub(super) fn forget_before(&mut self, index: Index) {
+    pub(super) fn compact(&mut self, index: Index) {
         self.oldest = self.at(index).clone();
         self.newer.retain(|newer| newer.index() > index);
     }
 }
 
-/// A membership change that is waiting for the learners it promotes to catch up.
+/// A pending promotion of learners to voters, which waits for the learners to catch up.
 #[derive(Clone, Debug)]
 pub(super) struct CatchUp {
     ticket: Ticket,
@@ -93,14 +93,15 @@ pub(super) struct CatchUp {
     promoted: Vec<NodeId>,
     round: u32,
     /// The last log index at the start of the current catch-up round.
-    goal: Index,
+    target_index: Index,
     /// The number of a heartbeat round that started after the promotion was requested. A learner
     /// must acknowledge this round to prove that it is alive.
     heartbeat_round: u64,
-    began_at: Ticks,
-    /// The most progress that the learners have made in total, as (entries, snapshot bytes).
-    /// `advanced_at` is the tick at which this value last grew.
-    furthest: (u64, u64),
+    round_started_at: Ticks,
+    /// The learners' best combined progress so far, as (replicated entries, snapshot bytes
+    /// received).
+    best_progress: (u64, u64),
+    /// The tick at which the learners last made progress.
     advanced_at: Ticks,
 }
 
@@ -115,10 +116,10 @@ impl CatchUp {
     /// does not count as progress.
     fn stalled_ticks(&mut self, progress: &BTreeMap<NodeId, Progress>, now: Ticks) -> Ticks {
         let learners = || self.promoted.iter().filter_map(|learner| progress.get(learner));
-        let entries = learners().map(|peer| peer.match_index.min(self.goal).0).sum();
+        let entries = learners().map(|peer| peer.match_index.min(self.target_index).0).sum();
         let bytes = learners().filter_map(|peer| peer.sending.as_ref()).map(|sending| sending.acked).sum();
-        if (entries, bytes) > self.furthest {
-            self.furthest = (entries, bytes);
+        if (entries, bytes) > self.best_progress {
+            self.best_progress = (entries, bytes);
             self.advanced_at = now;
         }
         now - self.advanced_at
@@ -135,7 +136,7 @@ impl Raft {
     }
 
     pub(super) fn on_entries_truncated(&mut self, from: Index) {
-        self.recount_version();
+        self.recompute_required_version();
         if self.members.truncate(from) {
             self.emit(EventKind::MembersChanged { configuration: self.members.current().clone() });
             self.on_members_changed();
@@ -144,7 +145,7 @@ impl Raft {
 
     /// Recomputes the peer list after a configuration change.
     pub(super) fn on_members_changed(&mut self) {
-        let others = self.members.current().without(self.options.id);
+        let others = self.members.current().members_except(self.options.id);
         let next_index = self.log.last().index.next();
         let now = self.now;
         if let RoleState::Leader(leader) = &mut self.role {
@@ -200,9 +201,9 @@ impl Raft {
         }
     }
 
-    /// Sends pre-votes only to find out whether this node was removed, and never campaigns on the
-    /// replies. Used by leaderless nodes that may not campaign: learners, quarantined nodes, and
-    /// nodes whose own log removes them.
+    /// Finds out whether this node was removed from the cluster, by sending pre-vote requests.
+    /// Peers answer a removed node with `Removed`. The replies never start an election, so learners
+    /// and other nodes that may not campaign can use this too.
     pub(super) fn probe_for_removal(&mut self) {
         let configuration = self.members.current();
         let id = self.options.id;
@@ -234,8 +235,8 @@ impl Raft {
                     let position = self.append_configuration(&next);
                     return self.effects.replies.push((ticket, Outcome::Appended(position)));
                 }
-                let goal = self.log.last().index;
-                let began_at = self.now;
+                let target_index = self.log.last().index;
+                let round_started_at = self.now;
                 self.broadcast_heartbeats();
                 if let RoleState::Leader(leader) = &mut self.role {
                     let heartbeat_round = leader.round;
@@ -244,11 +245,11 @@ impl Raft {
                         next,
                         promoted,
                         round: 1,
-                        goal,
+                        target_index,
                         heartbeat_round,
-                        began_at,
-                        furthest: (0, 0),
-                        advanced_at: began_at,
+                        round_started_at,
+                        best_progress: (0, 0),
+                        advanced_at: round_started_at,
                     });
                 }
             }
@@ -291,8 +292,8 @@ impl Raft {
         } else if self.transfer.is_some() {
             ChangeRefusal::Transfer
         } else if current.index() > self.commit && current.members_since() < current.index() {
-            // The uncommitted configuration only raises the log version, so the caller can retry
-            // soon.
+            // The uncommitted configuration only raises the log format version, so the caller can
+            // retry soon.
             ChangeRefusal::NotReady
         } else if mutant!("overlapping_config_changes", current.index() > self.commit, false)
             || mutant!("change_during_promotion", is_promoting, false)
@@ -323,12 +324,13 @@ impl Raft {
         let is_stalled =
             catch_up.stalled_ticks(&leader.progress, now) >= self.limits.promotion_stall_ticks.max(10 * timeout);
         let lags = |node: &&NodeId| {
-            let has_all = |peer: &Progress| peer.match_index >= catch_up.goal && peer.round >= catch_up.heartbeat_round;
-            !leader.progress.get(node).is_some_and(|peer| peer.counted && has_all(peer))
+            let is_caught_up =
+                |peer: &Progress| peer.match_index >= catch_up.target_index && peer.round >= catch_up.heartbeat_round;
+            !leader.progress.get(node).is_some_and(|peer| peer.counted && is_caught_up(peer))
         };
         let is_silent = |node: &&NodeId| leader.progress.get(node).is_none_or(|peer| peer.silent_ticks(now) >= timeout);
-        let is_short = now - catch_up.began_at < timeout;
-        let is_last = catch_up.round >= ROUNDS_MAX;
+        let is_fast_round = now - catch_up.round_started_at < timeout;
+        let is_last_round = catch_up.round >= ROUNDS_MAX;
         let silent = catch_up.promoted.iter().find(is_silent).copied();
         let behind = catch_up.promoted.iter().find(lags).copied();
         let refusal = match (silent, behind) {
@@ -338,12 +340,12 @@ impl Raft {
             }
             // Keep waiting. The first round in particular may be slow, because it can require a
             // snapshot.
-            (None, Some(_)) if is_short || !is_last => return,
-            (None, None) if is_short => None,
-            (None, None) if !is_last => {
+            (None, Some(_)) if is_fast_round || !is_last_round => return,
+            (None, None) if is_fast_round => None,
+            (None, None) if !is_last_round => {
                 catch_up.round += 1;
-                catch_up.goal = last;
-                catch_up.began_at = now;
+                catch_up.target_index = last;
+                catch_up.round_started_at = now;
                 return;
             }
             (None, behind) => {
@@ -393,7 +395,7 @@ impl Raft {
     }
 
     /// Stops replicating to removed followers once they have had time to learn of their removal.
-    pub(super) fn forget_removed(&mut self) {
+    pub(super) fn drop_removed_followers(&mut self) {
         let configuration = self.members.current();
         let grace_ticks = self.options.longest_election_timeout_ticks();
         let is_committed = configuration.index() <= self.commit;

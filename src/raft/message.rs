@@ -4,7 +4,8 @@
 //! A request and its reply are two messages; the names of replies end in `Reply`. Every message is
 //! sent in an [`Envelope`].
 //!
-//! A message carries everything needed to detect that it is stale: term, epoch, stream and round.
+//! Receivers detect stale messages by the term, the sender's start count (`epoch`), and two
+//! counters that replies echo (`stream` and `round`).
 
 use std::fmt;
 
@@ -102,7 +103,7 @@ pub enum Message {
     /// A [`Message::RequestVote`] for a leadership transfer, which voters may grant even while in
     /// contact with the leader (thesis 3.10, 4.2.3). Requires peer protocol version 3.
     TransferVote {
-        /// See [`Message::RequestVote`].
+        /// The last entry of the candidate's log.
         last: LogPosition,
     },
     /// Notifies a candidate that it was removed from the cluster. There is no reply. Requires peer
@@ -124,12 +125,12 @@ pub struct AppendEntries {
     pub entries: Batch,
     /// The leader's commit index.
     pub commit: Index,
-    /// A number that the reply echoes, so that the leader can recognize stale replies. It increases
-    /// with each change of [`ProgressMode`](super::event::ProgressMode). Zero marks a keep-alive,
-    /// whose reply carries no log information.
+    /// A counter that the follower echoes, so that the leader can recognize stale replies. It
+    /// increases whenever the follower's [`ProgressMode`](super::event::ProgressMode) changes. It
+    /// is zero in heartbeats that only keep the follower from timing out and do not check its log.
     pub stream: u64,
-    /// The number of the leader's latest heartbeat round. A reply confirms the sender's leadership
-    /// up to this round.
+    /// The number of the leader's latest heartbeat round. The follower echoes it, which confirms
+    /// that the sender was still its leader when that round started.
     pub round: u64,
     /// The receiver's epoch (its start count), as last seen by the leader.
     pub your_epoch: Epoch,
@@ -159,12 +160,12 @@ pub enum AppendOutcome {
         /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
     },
-    /// The log has no entry `prev` (§5.3).
+    /// The follower's log does not contain the entry that precedes the new ones (§5.3).
     Rejected {
         /// `prev.index` of the request.
         prev: Index,
-        /// The follower's last entry whose index is at most `prev.index` and whose term is at most
-        /// `prev.term`, both taken from the request.
+        /// A hint for where the leader should retry: the follower's last entry that could match the
+        /// leader's log. Its index and term are at most those of the request's `prev` entry.
         hint: LogPosition,
     },
     /// The request was not checked, because its term is old or the receiver is installing a
@@ -210,11 +211,11 @@ pub struct InstallSnapshot {
     pub offset: u64,
     /// Bytes of the snapshot. The last chunk ends at `meta.size_bytes`.
     pub chunk: Bytes,
-    /// See [`AppendEntries::stream`].
+    /// An ID for this chunk, which the follower echoes in its reply.
     pub stream: u64,
-    /// See [`AppendEntries::round`].
+    /// The number of the leader's latest heartbeat round, which the follower echoes in its reply.
     pub round: u64,
-    /// See [`AppendEntries::your_epoch`].
+    /// The receiver's epoch (its start count), as last seen by the leader.
     pub your_epoch: Epoch,
 }
 
@@ -227,7 +228,8 @@ pub struct InstallSnapshotReply {
     pub stream: u64,
     /// The heartbeat round number, echoed from the request.
     pub round: u64,
-    /// See [`AppendEntriesReply::counted`].
+    /// Whether the follower's log counts towards a commit. False while the follower may be missing
+    /// entries that it once acknowledged.
     pub counted: bool,
     /// How much of the snapshot the follower has.
     pub outcome: SnapshotOutcome,
@@ -350,7 +352,7 @@ impl Message {
     pub fn cost_bytes(&self) -> u64 {
         64 + match self {
             Self::AppendEntries(append) => append.entries.iter().map(Entry::cost_bytes).sum(),
-            Self::InstallSnapshot(piece) => piece.chunk.len() as u64,
+            Self::InstallSnapshot(install) => install.chunk.len() as u64,
             Self::PreVote { .. }
             | Self::PreVoteReply { .. }
             | Self::RequestVote { .. }
@@ -372,10 +374,10 @@ impl fmt::Display for Message {
         match self {
             Self::PreVote { last } => write!(f, "PreVote last={last}"),
             Self::PreVoteReply { campaign_term, granted } => {
-                write!(f, "PreVoteReply {} for {campaign_term}", grant(*granted))
+                write!(f, "PreVoteReply {} for {campaign_term}", granted_label(*granted))
             }
             Self::RequestVote { last } => write!(f, "RequestVote last={last}"),
-            Self::RequestVoteReply { granted } => write!(f, "RequestVoteReply {}", grant(*granted)),
+            Self::RequestVoteReply { granted } => write!(f, "RequestVoteReply {}", granted_label(*granted)),
             Self::AppendEntries(append) => {
                 let name = if append.entries.is_empty() { "Heartbeat" } else { "AppendEntries" };
                 write!(f, "{name} prev={}", append.prev)?;
@@ -403,13 +405,13 @@ impl fmt::Display for Message {
                 }
                 if reply.counted { Ok(()) } else { write!(f, " (quarantine)") }
             }
-            Self::InstallSnapshot(piece) => write!(
+            Self::InstallSnapshot(install) => write!(
                 f,
                 "InstallSnapshot last={} bytes={}..{} of {}",
-                piece.meta.last,
-                piece.offset,
-                piece.offset.saturating_add(piece.chunk.len() as u64),
-                piece.meta.size_bytes
+                install.meta.last,
+                install.offset,
+                install.offset.saturating_add(install.chunk.len() as u64),
+                install.meta.size_bytes
             ),
             Self::InstallSnapshotReply(reply) => {
                 write!(f, "InstallSnapshotReply last={}", reply.last)?;
@@ -434,9 +436,10 @@ impl Message {
     /// Returns the minimum peer protocol version required to decode this message.
     fn needed_version(&self) -> u16 {
         match self {
-            // Entries are appended only if all members support them (see `versions.rs`).
+            // A leader appends only entries that all members can read (see `versions.rs`), so
+            // entries never need converting for an older peer.
             Self::AppendEntries(append) => append.entries.iter().map(Entry::version).max().unwrap_or(1),
-            Self::InstallSnapshot(piece) => piece.meta.configuration.version(),
+            Self::InstallSnapshot(install) => install.meta.configuration.version(),
             Self::TimeoutNow { .. } | Self::TransferVote { .. } | Self::Removed { .. } => 3,
             Self::AppendEntriesReply(AppendEntriesReply { outcome: AppendOutcome::Disputed { .. }, .. })
             | Self::InstallSnapshotReply(InstallSnapshotReply { outcome: SnapshotOutcome::Corrupt, .. })
@@ -472,7 +475,7 @@ impl Message {
     }
 }
 
-const fn grant(granted: bool) -> &'static str {
+const fn granted_label(granted: bool) -> &'static str {
     if granted { "granted" } else { "refused" }
 }
 
@@ -482,7 +485,7 @@ const COUNT_MAX: u64 = 1 << 62;
 
 impl Envelope {
     /// Returns whether the message's indexes and terms are at most [`COUNT_MAX`].
-    pub(super) fn is_plausible(&self) -> bool {
+    pub(super) fn is_within_bounds(&self) -> bool {
         let in_bounds = |position: LogPosition| position.index.0 <= COUNT_MAX && position.term.0 <= COUNT_MAX;
         self.term.0 <= COUNT_MAX
             && match &self.message {
@@ -491,7 +494,7 @@ impl Envelope {
                 | Message::TimeoutNow { last }
                 | Message::TransferVote { last } => in_bounds(*last),
                 Message::AppendEntries(append) => in_bounds(append.prev),
-                Message::InstallSnapshot(piece) => in_bounds(piece.meta.last),
+                Message::InstallSnapshot(install) => in_bounds(install.meta.last),
                 Message::LostEntries { had, .. } => had.0 <= COUNT_MAX,
                 Message::Removed { index } => index.0 <= COUNT_MAX,
                 Message::PreVoteReply { .. }

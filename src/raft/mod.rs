@@ -175,7 +175,7 @@ use std::sync::Arc;
 use crate::util::mutants::mutant;
 use event::{IgnoreReason, StepDownReason};
 use log::Log;
-use membership::Members;
+use membership::ConfigurationHistory;
 use progress::Progress;
 use rng::Rng;
 
@@ -187,14 +187,14 @@ pub struct Raft {
     rng: Rng,
     epoch: Epoch,
     remembered: Remembered,
-    members: Members,
+    members: ConfigurationHistory,
     /// The nodes that this node sends messages to: the other members and, on a leader, recently
     /// removed members.
     peers: Arc<[NodeId]>,
     /// Whether this node's removal from the cluster is committed.
     removed: bool,
-    /// Whether a peer refuses to accept this node's data directory. If so, this node may not lead
-    /// or campaign.
+    /// Whether a peer has rejected this node because of its data directory. A rejected node may not
+    /// lead or campaign.
     is_excluded: bool,
     hard_state: HardState,
     hard_state_changed: bool,
@@ -217,32 +217,33 @@ pub struct Raft {
     terms_without_leader: u32,
     campaign: election::CampaignTimes,
     clock: clock::Clock,
-    /// The current tick count. It excludes most of any time during which the process was suspended.
+    /// The current tick count. A suspension of the process adds at most one heartbeat interval to
+    /// it.
     now: Ticks,
     /// When the election timer was reset.
     timer_reset_at: Ticks,
     election_timeout: Ticks,
     /// The sender and arrival tick of the last message from a leader.
     last_leader_contact: Option<(NodeId, Ticks)>,
-    /// The first tick at which this node may vote. Until then, a lease that it granted before
-    /// restarting may still be valid.
-    votes_from: Ticks,
-    writes: u64,
+    /// The first tick at which this node may vote after a restart. An earlier vote could elect a
+    /// new leader while the old leader's lease is still valid.
+    may_vote_at: Ticks,
+    last_write_number: u64,
     /// The pending disk writes, as (write number, tick at which the write was requested).
     unsynced: VecDeque<(u64, Ticks)>,
     /// How long the last write took, up to [`Options::disk_stall_ticks`].
     write_ticks: Ticks,
     /// Whether the disk has stalled. The node does not campaign until a write completes.
-    wait_for_disk: bool,
+    is_disk_stalled: bool,
     epochs: BTreeMap<NodeId, Epoch>,
     receiving: Option<chunks::SnapshotReceiver>,
     installing: Option<SnapshotMeta>,
     reads: read::LocalReads,
     quarantine: quarantine::Quarantine,
-    dispute: Option<divergence::Dispute>,
+    divergence: Option<divergence::Divergence>,
     transfer: Option<transfer::Transfer>,
     versions: versions::Versions,
-    messages: u64,
+    last_message_number: u64,
     cause: Cause,
     pending_write: PendingWrite,
     effects: Effects,
@@ -282,8 +283,8 @@ struct Leader {
     reads: read::LeaderReads,
     lease: lease::Lease,
     uncommitted_bytes: u64,
-    /// The first command's timestamp in this term, and the local clock reading at that moment.
-    /// Later timestamps are computed from this pair.
+    /// The reference point for entry timestamps in this term, as (timestamp of the first command,
+    /// local clock reading at that moment).
     time_origin_us: Option<(u64, u64)>,
     /// A membership change that is waiting for learners to catch up.
     catch_up: Option<membership::CatchUp>,
@@ -298,13 +299,14 @@ impl Raft {
         Self::resume(options, recovered, Remembered::default(), seed)
     }
 
-    /// Like [`Raft::new`], but also takes the extra state that was saved by earlier runs.
+    /// Like [`Raft::new`], but also restores the safeguards that the node saved before it
+    /// restarted, such as its last known commit index.
     #[doc(hidden)]
     #[must_use]
     pub fn resume(options: Options, recovered: Recovered, remembered: Remembered, seed: u64) -> Self {
         let quarantine = quarantine::Quarantine::new(&recovered);
         let Recovered { epoch, hard_state, snapshot, base, entries, .. } = recovered;
-        let mut members = Members::recovered(
+        let mut members = ConfigurationHistory::recovered(
             &options.configuration,
             snapshot.as_ref(),
             mutant!("restart_ignores_logged_config", &entries, &[]),
@@ -315,7 +317,7 @@ impl Raft {
         if let Some(meta) = &snapshot {
             if !log.contains(meta.last) {
                 log.reset(Base { position: meta.last, chain: meta.chain });
-                members = Members::recovered(&options.configuration, snapshot.as_ref(), &[]);
+                members = ConfigurationHistory::recovered(&options.configuration, snapshot.as_ref(), &[]);
             }
             commit = meta.last.index;
         }
@@ -324,7 +326,7 @@ impl Raft {
             limits: FixedLimits::DEFAULT,
             epoch,
             remembered,
-            peers: members.current().without(options.id),
+            peers: members.current().members_except(options.id),
             members,
             removed: false,
             is_excluded: false,
@@ -346,20 +348,20 @@ impl Raft {
             timer_reset_at: 0,
             election_timeout: options.election_timeout_ticks,
             last_leader_contact: None,
-            votes_from: lease::votes_from(&options, hard_state, remembered),
-            writes: 0,
+            may_vote_at: lease::may_vote_at(&options, hard_state, remembered),
+            last_write_number: 0,
             unsynced: VecDeque::new(),
             write_ticks: 0,
-            wait_for_disk: false,
+            is_disk_stalled: false,
             epochs: BTreeMap::new(),
             receiving: None,
             installing: None,
             reads: read::LocalReads::default(),
             quarantine,
-            dispute: None,
+            divergence: None,
             transfer: None,
             versions,
-            messages: 0,
+            last_message_number: 0,
             cause: Cause::Boot,
             pending_write: PendingWrite::default(),
             effects: Effects::default(),
@@ -398,7 +400,7 @@ impl Raft {
         if self.halted.is_some() {
             return;
         }
-        let before = invariants::Before::of(self);
+        let before = invariants::StateBeforeStep::capture(self);
         self.cause = cause_of(&input);
         self.clock.advance(now_us);
         match input {
@@ -423,8 +425,8 @@ impl Raft {
         invariants::check(self, &before);
     }
 
-    /// Returns the effects accumulated since the last call. Messages may depend on the included
-    /// write (see `Send::after`).
+    /// Returns the effects accumulated since the last call. Some messages must be held back until a
+    /// disk write is durable (see `Send::after`).
     pub fn take_effects(&mut self) -> Effects {
         if self.halted.is_none() {
             self.flush_leader();
@@ -439,8 +441,8 @@ impl Raft {
             return;
         }
         let PendingWrite { snapshot, compact_to, pieces } = std::mem::take(&mut self.pending_write);
-        self.writes += 1;
-        let number = self.writes;
+        self.last_write_number += 1;
+        let number = self.last_write_number;
         let hard_state = std::mem::take(&mut self.hard_state_changed).then_some(self.hard_state);
         if hard_state.is_some() {
             self.hard_state_write = Some(number);
@@ -455,7 +457,7 @@ impl Raft {
     /// Returns the write that must complete for the current term and vote to be durable, if any.
     /// Outgoing messages wait for this write.
     fn hard_state_barrier(&self) -> Option<u64> {
-        if self.hard_state_changed { Some(self.writes + 1) } else { self.hard_state_write }
+        if self.hard_state_changed { Some(self.last_write_number + 1) } else { self.hard_state_write }
     }
 
     /// Returns the disk write that must complete before a message may acknowledge the log up to
@@ -464,13 +466,13 @@ impl Raft {
         let log = if index <= self.log.durable() {
             None
         } else {
-            Some(self.log.durable_after(index).unwrap_or(self.writes + 1))
+            Some(self.log.pending_write_for(index).unwrap_or(self.last_write_number + 1))
         };
         log.max(self.hard_state_barrier())
     }
 
     fn on_persisted(&mut self, point: SyncPoint) {
-        let number = point.number.min(self.writes);
+        let number = point.number.min(self.last_write_number);
         while self
             .unsynced
             .front()
@@ -480,7 +482,7 @@ impl Raft {
             self.write_ticks = (self.now - requested_at).min(self.options.disk_stall_ticks);
         }
         let is_hard_state_durable = self.hard_state_write.take_if(|write| *write <= number).is_some();
-        self.wait_for_disk = false;
+        self.is_disk_stalled = false;
         let durable = self.log.durable();
         self.log.persisted(number);
         if self.log.durable() > durable {
@@ -497,8 +499,8 @@ impl Raft {
         self.effects.events.push(Event { term: self.hard_state.current_term, cause: self.cause, kind });
     }
 
-    fn ignore(&mut self, envelope: &Envelope, why: IgnoreReason) {
-        self.emit(EventKind::Ignored { from: envelope.from, message: envelope.message.kind(), why });
+    fn ignore(&mut self, envelope: &Envelope, reason: IgnoreReason) {
+        self.emit(EventKind::Ignored { from: envelope.from, message: envelope.message.kind(), why: reason });
     }
 
     /// Reports a safety violation and halts this node.
@@ -509,8 +511,9 @@ impl Raft {
     }
 
     fn send_after(&mut self, to: NodeId, term: Term, message: Message, after: Option<u64>) {
-        self.messages += 1;
-        let envelope = Envelope { from: self.options.id, to, epoch: self.epoch, number: self.messages, term, message };
+        self.last_message_number += 1;
+        let envelope =
+            Envelope { from: self.options.id, to, epoch: self.epoch, number: self.last_message_number, term, message };
         self.effects.sends.push(Send { after, envelope, cause: self.cause });
     }
 
@@ -556,11 +559,12 @@ impl Raft {
     }
 
     /// Stops leading or campaigning, and becomes a follower.
-    fn step_down(&mut self, why: StepDownReason, leader: Option<NodeId>) {
+    fn step_down(&mut self, reason: StepDownReason, leader: Option<NodeId>) {
         if matches!(self.role, RoleState::Leader(_) | RoleState::Candidate) {
-            self.emit(EventKind::SteppedDown { why });
+            self.emit(EventKind::SteppedDown { why: reason });
         }
-        // A higher term alone does not delay a follower's own election (T-27).
+        // A node that is already a follower keeps its election timer running. Otherwise a candidate
+        // that cannot win could delay elections forever by raising the term.
         if !matches!(self.role, RoleState::Follower) {
             self.reset_election_timer();
         }
@@ -574,8 +578,8 @@ impl Raft {
         }
         self.expire_follower_reads();
         self.expire_transfer();
-        self.tick_dispute();
-        self.log.free_some();
+        self.tick_divergence();
+        self.log.drop_some_garbage();
     }
 
     fn on_propose(&mut self, proposal: Proposal) {
@@ -588,8 +592,8 @@ impl Raft {
         let RoleState::Leader(leader) = &self.role else {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: leader_id }));
         };
-        // An outgoing leader appends no more commands, so that its successor has the whole log when
-        // the membership change commits.
+        // A leader that is being removed or demoted appends no more commands. This lets a follower
+        // catch up, and take over as soon as the membership change commits.
         if mutant!("leaving_leader_appends", !self.members.current().is_voter(self.options.id), false) {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
         }
@@ -600,8 +604,8 @@ impl Raft {
         // Entries that are not yet durable locally are waiting for the disk, so they do not count
         // as apply backlog.
         let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
-        let mark_window_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
-        if mutant!("unbounded_proposals", mark_window_full, false) || unapplied >= self.options.unapplied_entries_max {
+        let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
+        if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {
             return self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         }
         let position = self.append(proposal.kind, proposal.proposed_at_us, proposal.command);

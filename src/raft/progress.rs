@@ -2,11 +2,12 @@
 //!
 //! There are three modes. *Probe* searches for the last matching entry, one message at a time.
 //! *Replicate* keeps a window of messages in flight. *Snapshot* sends a snapshot, because the
-//! leader no longer has the entries. Each mode change empties the window and starts a new stream,
-//! so that late replies to an earlier stream can be recognized.
+//! leader no longer has the entries. Each mode change forgets the messages in flight and increments
+//! the `stream` counter. Replies echo that counter, so the leader can recognize those from before
+//! the change.
 //!
 //! `match_index` never exceeds what the follower has reported as durable, and `next_index` is
-//! always above it. It decreases only if the follower restarts or is quarantined.
+//! always above it. `match_index` decreases only if the follower restarts or finds its log damaged.
 
 use std::collections::VecDeque;
 
@@ -22,17 +23,20 @@ pub(super) struct Progress {
     pub(super) epoch: Epoch,
     pub(super) match_index: Index,
     /// Last index that the follower had acknowledged before it restarted.
-    pub(super) former_match: Index,
-    /// The last index that the follower acknowledged before restarting with a shorter log. Zero if
+    pub(super) match_before_restart: Index,
+    /// If the follower lost entries in a restart, the last index that it had acknowledged. Zero if
     /// nothing was lost, or once the follower has confirmed the loss.
-    pub(super) lost: Index,
+    pub(super) lost_up_to: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,
+    /// A counter that replies echo, so that the leader can recognize replies from before a mode
+    /// change.
     pub(super) stream: u64,
     /// Whether a probe is in flight. Only meaningful in probe mode.
     pub(super) probing: bool,
     /// Whether the follower's last reply reported a state digest different from the leader's.
-    pub(super) disputes: bool,
+    pub(super) has_diverged: bool,
+    /// The last index and the size in bytes of each unacknowledged AppendEntries.
     in_flight: VecDeque<(Index, u64)>,
     in_flight_bytes: u64,
     /// Tick of the last message from the follower.
@@ -41,10 +45,11 @@ pub(super) struct Progress {
     pub(super) round: u64,
     /// The commit index last sent to the follower.
     pub(super) sent_commit: Index,
-    /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
+    /// Whether the follower's log counts towards a commit. False while the follower may be missing
+    /// entries that it once acknowledged.
     pub(super) counted: bool,
     pub(super) sending: Option<SnapshotSender>,
-    pub(super) flow: Flow,
+    pub(super) flow: FlowControl,
 }
 
 impl Progress {
@@ -52,13 +57,13 @@ impl Progress {
         Self {
             epoch,
             match_index: Index::ZERO,
-            former_match: Index::ZERO,
-            lost: Index::ZERO,
+            match_before_restart: Index::ZERO,
+            lost_up_to: Index::ZERO,
             next_index,
             mode: ProgressMode::Probe,
             stream: 1,
             probing: false,
-            disputes: false,
+            has_diverged: false,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             last_contact_at: now,
@@ -66,7 +71,7 @@ impl Progress {
             sent_commit: Index::ZERO,
             counted: true,
             sending: None,
-            flow: Flow::new(limits.flow_bytes_min),
+            flow: FlowControl::new(limits.flow_bytes_min),
         }
     }
 
@@ -102,12 +107,12 @@ impl Progress {
     /// count.
     pub(super) fn on_restart(&mut self, epoch: Epoch) {
         self.epoch = epoch;
-        self.former_match = self.former_match.max(self.match_index).max(self.lost);
-        self.lost = Index::ZERO;
+        self.match_before_restart = self.match_before_restart.max(self.match_index).max(self.lost_up_to);
+        self.lost_up_to = Index::ZERO;
         mutant!("keep_match_after_restart", self.match_index = Index::ZERO);
         self.sent_commit = Index::ZERO;
         self.round = 0;
-        self.disputes = false;
+        self.has_diverged = false;
         let next_index = self.next_index;
         self.probe(next_index);
     }
@@ -136,13 +141,13 @@ impl Progress {
         self.next_index = last.next();
     }
 
-    pub(super) fn window_has_room(&mut self, messages: usize, bytes: u64) -> bool {
+    pub(super) fn window_has_capacity(&mut self, messages: usize, bytes: u64) -> bool {
         let bytes_max = self.flow.bytes_max().min(bytes);
-        let has_room = self.in_flight.len() < messages && self.in_flight_bytes < bytes_max;
-        if !has_room {
+        let has_capacity = self.in_flight.len() < messages && self.in_flight_bytes < bytes_max;
+        if !has_capacity {
             self.flow.mark_window_full();
         }
-        mutant!("unbounded_window", has_room, true)
+        mutant!("unbounded_window", has_capacity, true)
     }
 
     /// Returns the maximum bytes of entries for the next message: the free window, capped at
@@ -169,20 +174,20 @@ impl Progress {
 ///
 /// The window never shrinks to zero, so a follower always makes progress.
 #[derive(Clone, Debug)]
-pub(super) struct Flow {
+pub(super) struct FlowControl {
     bytes_min: u64,
     bytes_max: u64,
     /// The round and send tick of the heartbeat that is being timed.
-    measured: Option<(u64, Ticks)>,
+    timed_heartbeat: Option<(u64, Ticks)>,
     /// The shortest heartbeat round trip seen so far.
-    shortest_ticks: Option<Ticks>,
+    min_round_trip_ticks: Option<Ticks>,
     /// Whether a full window has blocked a send since the window last grew.
     was_full: bool,
 }
 
-impl Flow {
+impl FlowControl {
     pub(super) const fn new(bytes_min: u64) -> Self {
-        Self { bytes_min, bytes_max: bytes_min, measured: None, shortest_ticks: None, was_full: false }
+        Self { bytes_min, bytes_max: bytes_min, timed_heartbeat: None, min_round_trip_ticks: None, was_full: false }
     }
 
     /// Returns the window size: the maximum bytes of entries or snapshot chunks in flight.
@@ -192,27 +197,30 @@ impl Flow {
 
     /// Returns the shortest measured heartbeat round trip.
     pub(super) const fn round_trip_ticks(&self) -> Option<Ticks> {
-        self.shortest_ticks
+        self.min_round_trip_ticks
     }
 
-    /// Records that the window blocked a send, which allows the window to grow.
+    /// Records that a send had to wait because the window was full. The window grows only after
+    /// this has happened.
     pub(super) const fn mark_window_full(&mut self) {
         self.was_full = true;
     }
 
     /// Starts timing a heartbeat, unless one is already being timed.
     pub(super) fn on_heartbeat_sent(&mut self, round: u64, now: Ticks) {
-        self.measured.get_or_insert((round, now));
+        self.timed_heartbeat.get_or_insert((round, now));
     }
 
     /// Adjusts the window when the follower acknowledges a heartbeat round. The window shrinks if
     /// the heartbeat was queued for more than `queued_max` ticks, and grows to at most `window_max`
     /// bytes.
     pub(super) fn on_heartbeat_reply(&mut self, round: u64, now: Ticks, queued_max: Ticks, window_max: u64) {
-        let Some((_, sent_at)) = self.measured.take_if(|(measured, _)| *measured <= round) else { return };
+        let Some((_, sent_at)) = self.timed_heartbeat.take_if(|(timed_heartbeat, _)| *timed_heartbeat <= round) else {
+            return;
+        };
         let round_trip = now - sent_at;
-        let shortest = self.shortest_ticks.map_or(round_trip, |shortest| shortest.min(round_trip));
-        self.shortest_ticks = Some(shortest);
+        let shortest = self.min_round_trip_ticks.map_or(round_trip, |shortest| shortest.min(round_trip));
+        self.min_round_trip_ticks = Some(shortest);
         if round_trip - shortest > queued_max {
             self.bytes_max = (self.bytes_max / 4 * 3).max(self.bytes_min);
         } else if std::mem::take(&mut self.was_full) {

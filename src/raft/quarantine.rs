@@ -1,11 +1,11 @@
 //! Quarantine for a node that may have lost part of its log.
 //!
 //! The proof of Leader Completeness (§5.4.3) assumes that voters keep the entries they have
-//! acknowledged. A quarantined node may not have, so it does not campaign and its log does not
-//! count towards a commit. It votes only if it knows exactly where its log ended, and only for
-//! candidates that it would have voted for with the complete log. The quarantine ends once a leader
-//! has restored every entry that was committed with this node's help. See
-//! `docs/internals/quarantine.md` for the safety argument.
+//! acknowledged. A node that may have lost entries is therefore quarantined: it does not campaign,
+//! and its log does not count towards a commit. It votes only if it knows exactly where its log
+//! ended, and only for candidates that it would have voted for with the complete log. The
+//! quarantine ends once a leader has restored every entry that was committed with this node's help.
+//! See `docs/internals/quarantine.md` for the safety argument.
 //!
 //! A node is also quarantined if an entry is corrupted in memory. The copy on disk is intact, so
 //! nothing is truncated, and the leader resends the entry.
@@ -21,25 +21,29 @@ use crate::util::mutants::mutant;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Quarantine {
     /// Whether acknowledged entries may be missing.
-    has_lost: bool,
+    has_lost_entries: bool,
     /// If any entries are corrupt in memory, the entry just before the first corrupt one.
     last_intact: Option<LogPosition>,
     /// The last entry of the log before the loss, if known exactly.
-    promised: Option<LogPosition>,
-    /// The index up to which the log must be durable for the lost entries to count as restored.
-    ends_at: Option<Index>,
-    /// The index that a leader's `LostEntries` message says this node once had. Cleared when it is
-    /// passed to the store.
+    last_before_loss: Option<LogPosition>,
+    /// The quarantine for lost entries ends once the log is durable up to this index.
+    restored_at_index: Option<Index>,
+    /// The last index that this node had before it lost entries, as reported by the leader. Cleared
+    /// once the loss is passed on to storage.
     reported_loss: Option<Index>,
 }
 
 impl Quarantine {
     pub(super) fn new(recovered: &Recovered) -> Self {
-        Self { has_lost: recovered.quarantine.is_some(), promised: recovered.promised, ..Self::default() }
+        Self {
+            has_lost_entries: recovered.quarantine.is_some(),
+            last_before_loss: recovered.promised,
+            ..Self::default()
+        }
     }
 
     pub(super) const fn is_active(&self) -> bool {
-        self.has_lost || self.has_corrupt_entries()
+        self.has_lost_entries || self.has_corrupt_entries()
     }
 
     /// Returns whether any entry is corrupt in memory.
@@ -49,7 +53,7 @@ impl Quarantine {
 
     /// Returns whether an entry after `dispatched` is corrupt in memory, so that applying must
     /// pause.
-    pub(super) fn stops_applying(&self, dispatched: Index) -> bool {
+    pub(super) fn blocks_apply(&self, dispatched: Index) -> bool {
         self.last_intact.is_some_and(|last_intact| last_intact.index >= dispatched)
     }
 
@@ -57,68 +61,71 @@ impl Quarantine {
     /// entries that this node lost might have been more up to date.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
         self.has_corrupt_entries()
-            || (self.has_lost
-                && self.promised.is_none_or(|promised| mutant!("quarantine_vote_ignores_mark", last < promised, false)))
+            || (self.has_lost_entries
+                && self.last_before_loss.is_none_or(|last_before_loss| {
+                    mutant!("quarantine_vote_ignores_mark", last < last_before_loss, false)
+                }))
     }
 }
 
 impl Raft {
     fn enter_quarantine(&mut self, change: impl FnOnce(&mut Quarantine)) {
-        let was_on = self.quarantine.is_active();
+        let was_active = self.quarantine.is_active();
         change(&mut self.quarantine);
-        if !was_on {
+        if !was_active {
             self.emit(EventKind::Quarantined);
         }
     }
 
     /// Handles a leader's report that this node has lost acknowledged entries, up to index `had`.
     pub(super) fn on_lost_entries(&mut self, from: NodeId, had: Index, your_epoch: Epoch) {
-        let has_less = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
-        // If the leader saw this log extend further than the store's own record says, the store is
-        // an outdated copy and that record cannot be trusted.
-        let is_older_copy = self.quarantine.promised.is_some_and(|promised| promised.index < had);
-        if has_less && (!self.quarantine.has_lost || is_older_copy) {
+        let is_missing_entries = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
+        // Storage records where the log ended before the loss. If the leader saw a longer log, the
+        // data directory is an outdated copy, and the recorded position is wrong.
+        let is_older_copy =
+            self.quarantine.last_before_loss.is_some_and(|last_before_loss| last_before_loss.index < had);
+        if is_missing_entries && (!self.quarantine.has_lost_entries || is_older_copy) {
             self.enter_quarantine(|quarantine| {
                 *quarantine = Quarantine {
-                    has_lost: true,
+                    has_lost_entries: true,
                     last_intact: quarantine.last_intact,
                     reported_loss: mutant!("ordered_quarantine_not_stored", Some(had), None),
                     ..Quarantine::default()
                 };
             });
-            // The leader stops reporting the loss once this node's reply confirms it. Force a disk
-            // write, which delays the reply until the store has recorded the quarantine.
+            // Force a disk write, so that this node's next reply waits until the quarantine is
+            // durable. The leader stops reporting the loss after that reply, so a crash must not
+            // erase the quarantine.
             self.hard_state_changed = true;
         }
     }
 
-    /// Takes the index that a leader has just reported as lost. The store must record the
-    /// quarantine before the next write.
+    /// Takes the leader's pending report that this node lost entries, as the last index that it
+    /// once had. The caller must record the loss in storage before the next write.
     pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
         self.quarantine.reported_loss.take()
     }
 
-    /// Checks whether an accepted AppendEntries repairs the loss. The log is known to match the
-    /// leader's up to `verified`.
+    /// Checks whether an accepted AppendEntries has restored the entries that this node lost.
+    /// `verified` is the last index known to match the leader's log.
     pub(super) fn check_loss_repaired(&mut self, append: &AppendEntries, verified: Index) {
-        if !self.quarantine.has_lost {
+        if !self.quarantine.has_lost_entries {
             return;
         }
-        // The log has every committed entry if two conditions hold. The leader knows of this node's
-        // latest restart, and so has discarded its earlier acknowledgements. And the log reaches an
-        // entry committed in the leader's term.
+        // This node has every committed entry once its log reaches an entry committed in the
+        // leader's term. The leader must also know of this node's latest restart. Otherwise the
+        // leader could still commit entries based on acknowledgements from before the data loss.
         let has_all_committed = mutant!("leave_quarantine_by_stale_epoch", append.your_epoch == self.epoch, true)
             && append.commit <= verified
             && self.log.term_at(append.commit) == Some(self.hard_state.current_term);
         let reached = self.log.term_at(verified).map(|term| LogPosition { index: verified, term });
-        let has_all_promised = self
-            .quarantine
-            .promised
-            .is_some_and(|promised| mutant!("leave_quarantine_with_short_log", reached >= Some(promised), true));
+        let reaches_old_end = self.quarantine.last_before_loss.is_some_and(|last_before_loss| {
+            mutant!("leave_quarantine_with_short_log", reached >= Some(last_before_loss), true)
+        });
         if has_all_committed {
-            self.quarantine.ends_at.get_or_insert(append.commit);
-        } else if has_all_promised {
-            self.quarantine.ends_at.get_or_insert(verified);
+            self.quarantine.restored_at_index.get_or_insert(append.commit);
+        } else if reaches_old_end {
+            self.quarantine.restored_at_index.get_or_insert(verified);
         }
         self.leave_quarantine_if_repaired();
     }
@@ -126,7 +133,7 @@ impl Raft {
     pub(super) fn leave_quarantine_if_repaired(&mut self) {
         if self
             .quarantine
-            .ends_at
+            .restored_at_index
             .is_some_and(|index| mutant!("leave_quarantine_before_sync", index <= self.log.durable(), true))
         {
             self.quarantine = Quarantine { last_intact: self.quarantine.last_intact, ..Quarantine::default() };

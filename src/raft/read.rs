@@ -14,7 +14,8 @@ use super::types::{Epoch, Index, NodeId, Ticket, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// Maximum number of pending reads. It applies separately to local clients and to a leader's queue.
+/// The maximum number of pending reads on a node. A leader applies the same limit to the queue that
+/// holds reads forwarded by followers.
 pub const READS_WAITING_MAX: usize = 65_536;
 
 /// The minimum timeout for a forwarded read, in ticks. Such a read takes two round trips, which may
@@ -38,13 +39,6 @@ pub(super) struct LeaderReads {
     rounds: VecDeque<(u64, Index, Vec<WaitingRead>)>,
 }
 
-impl LocalReads {
-    /// Queues a confirmed read, to be answered once `index` is applied.
-    pub(super) fn wait_for(&mut self, index: Index, ticket: Ticket) {
-        self.ready.insert((index, ticket));
-    }
-}
-
 impl LeaderReads {
     fn waiting(&self) -> usize {
         self.unstarted.len() + self.rounds.iter().map(|(_, _, batch)| batch.len()).sum::<usize>()
@@ -58,6 +52,13 @@ pub(super) struct LocalReads {
     forwarded: VecDeque<(Ticket, Ticks)>,
     /// Confirmed reads that are waiting for their index to be applied.
     ready: BTreeSet<(Index, Ticket)>,
+}
+
+impl LocalReads {
+    /// Queues a confirmed read, to be answered once `index` is applied.
+    pub(super) fn wait_for(&mut self, index: Index, ticket: Ticket) {
+        self.ready.insert((index, ticket));
+    }
 }
 
 impl Raft {
@@ -127,12 +128,12 @@ impl Raft {
 
     /// Confirms the reads of each heartbeat round that a majority has acknowledged.
     pub(super) fn confirm_reads(&mut self) {
-        let me = self.options.id;
+        let own_id = self.options.id;
         let mut confirmed = Vec::new();
         let RoleState::Leader(leader) = &mut self.role else { return };
         while let Some((round, _, _)) = leader.reads.rounds.front() {
             let has_acked = |voter: NodeId| {
-                voter == me || leader.progress.get(&voter).is_some_and(|progress| progress.round >= *round)
+                voter == own_id || leader.progress.get(&voter).is_some_and(|progress| progress.round >= *round)
             };
             let majority = mutant!(
                 "read_by_one_reply",
@@ -171,7 +172,7 @@ impl Raft {
 
     /// Answers the reads whose index is applied.
     pub(super) fn answer_ready_reads(&mut self) {
-        if self.dispute.is_some() {
+        if self.divergence.is_some() {
             return;
         }
         while let Some(&(index, ticket)) = self.reads.ready.first() {

@@ -1,7 +1,7 @@
 //! Validation and dispatch of incoming messages (paper §5.1).
 //!
-//! Messages from an earlier term or an earlier epoch of the sender have no effect. A higher term is
-//! adopted, unless it comes from a late reply to an election that is already decided.
+//! A message has no effect if it is from an earlier term, or was sent before its sender's latest
+//! restart. A higher term is adopted, except from a late vote reply.
 
 use super::event::{EventKind, IgnoreReason, VoteRefusal};
 use super::message::{AppendEntries, Envelope, InstallSnapshot, Message};
@@ -10,7 +10,7 @@ use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
 impl Raft {
-    /// Checks a message's sender, epoch and term before handling it (§5.1).
+    /// Checks that a message is valid and not stale, then handles it (§5.1).
     pub(super) fn on_envelope(&mut self, envelope: Envelope) {
         if envelope.to != self.options.id {
             return self.ignore(&envelope, IgnoreReason::WrongReceiver);
@@ -18,13 +18,14 @@ impl Raft {
         if envelope.from == self.options.id {
             return self.ignore(&envelope, IgnoreReason::WrongSender);
         }
-        if !envelope.is_plausible() {
+        if !envelope.is_within_bounds() {
             return self.ignore(&envelope, IgnoreReason::Malformed);
         }
-        if !self.note_epoch(envelope.from, envelope.epoch) {
+        if !self.record_epoch(envelope.from, envelope.epoch) {
             return self.ignore(&envelope, IgnoreReason::OldEpoch);
         }
-        // An unknown sender may have joined recently, so only known former members are rejected.
+        // Reject vote requests from removed nodes only. A sender that is just missing from this
+        // node's configuration may have joined recently.
         let is_vote_request = matches!(
             envelope.message,
             Message::PreVote { .. } | Message::RequestVote { .. } | Message::TransferVote { .. }
@@ -43,10 +44,10 @@ impl Raft {
             // While there is a leader, refuse the vote without adopting the candidate's term
             // (thesis 4.2.3).
             Message::RequestVote { .. } => {
-                if let Some(why) =
-                    mutant!("vote_request_deposes_leader", self.protects_leader_from(envelope.from), None)
+                if let Some(reason) =
+                    mutant!("vote_request_deposes_leader", self.leader_stickiness_refusal(envelope.from), None)
                 {
-                    return self.emit(EventKind::VoteRefused { candidate: envelope.from, pre: false, why });
+                    return self.emit(EventKind::VoteRefused { candidate: envelope.from, pre: false, why: reason });
                 }
             }
             Message::RequestVoteReply { .. }
@@ -71,15 +72,16 @@ impl Raft {
             if self.is_removal_committed(envelope.from) {
                 return self.ignore(&envelope, IgnoreReason::NotAMember);
             }
-            // A vote refusal that arrives after the election must not depose the leader either. The
-            // leader learns the higher term when it next contacts the sender.
+            // A vote refusal that arrives after the election must not depose the leader, even if it
+            // carries a higher term. The leader learns the higher term when it next contacts the
+            // sender.
             let is_vote = matches!(envelope.message, Message::RequestVoteReply { .. });
             if is_vote && mutant!("late_rejection_deposes_leader", self.leader.is_some(), false) {
                 return self.ignore(&envelope, IgnoreReason::LateAnswer);
             }
-            let why = self.step_down_reason(envelope.from);
+            let reason = self.step_down_reason(envelope.from);
             self.adopt_term(envelope.term);
-            self.step_down(why, None);
+            self.step_down(reason, None);
         } else if mutant!("count_stale_reply", envelope.term < term, envelope.term < term && !is_reply) {
             mutant!(
                 "adopt_lower_term",
@@ -106,7 +108,7 @@ impl Raft {
             Message::RequestVoteReply { granted } => self.on_request_vote_reply(&envelope, granted),
             Message::AppendEntries(append) => self.on_append_entries(envelope.from, append),
             Message::AppendEntriesReply(ref reply) => self.on_append_entries_reply(&envelope, reply),
-            Message::InstallSnapshot(piece) => self.on_install_snapshot(envelope.from, &piece),
+            Message::InstallSnapshot(install) => self.on_install_snapshot(envelope.from, &install),
             Message::InstallSnapshotReply(ref reply) => self.on_install_snapshot_reply(&envelope, reply),
             Message::ReadIndex { ticket } => self.on_read_index(envelope.from, ticket),
             Message::ReadIndexReply { ticket, your_epoch, index } => {
@@ -125,7 +127,7 @@ impl Raft {
                 // Do not echo the heartbeat round number. Numbering restarts in every term, so if
                 // the sender now leads the current term, an old number could wrongly confirm a
                 // newer read.
-                let message = self.not_checked(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
+                let message = self.not_checked_reply(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
                 self.send(envelope.from, message);
             }
             Message::RequestVote { .. } | Message::TransferVote { .. } => {
@@ -148,7 +150,7 @@ impl Raft {
 
     /// Records a peer's epoch (its start count). Returns `false` if the peer is known to have
     /// restarted since.
-    fn note_epoch(&mut self, from: NodeId, epoch: Epoch) -> bool {
+    fn record_epoch(&mut self, from: NodeId, epoch: Epoch) -> bool {
         let known = self.epochs.insert(from, epoch);
         match known {
             Some(known) if epoch < known => {

@@ -17,8 +17,9 @@ pub struct Remembered {
     /// An entry known to be committed. The node halts if a leader contradicts the log up to this
     /// entry.
     pub committed: Option<Base>,
-    /// The longest election timeout that this node used in earlier runs whose leases may not have
-    /// expired yet.
+    /// The election timeout that this node used before it restarted, or the longest if there were
+    /// several. A leader's lease may still rely on that timeout, so the node waits this long before
+    /// voting.
     pub lease_ticks: Ticks,
     /// Whether the cluster has ever had other members. Stored separately because a damaged log may
     /// no longer show them.
@@ -26,8 +27,8 @@ pub struct Remembered {
 }
 
 impl Raft {
-    /// Sets whether a peer refuses to accept this node's data directory. If so, this node neither
-    /// leads nor campaigns, even as the only voter.
+    /// Records whether a peer has rejected this node because of its data directory. A rejected node
+    /// neither leads nor campaigns, even as the only voter.
     pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;
@@ -36,21 +37,21 @@ impl Raft {
     }
 
     /// Returns the highest index known to be committed, from this run or an earlier one.
-    pub(super) fn known_commit(&self) -> Index {
-        let is_in_log = |known: &Base| {
-            self.log.contains(known.position) && self.log.chain_at(known.position.index) == Some(known.chain)
+    pub(super) fn highest_known_commit(&self) -> Index {
+        let is_in_log = |saved: &Base| {
+            self.log.contains(saved.position) && self.log.chain_at(saved.position.index) == Some(saved.chain)
         };
         let earlier = mutant!("restart_forgets_commit", self.remembered.committed, None);
-        let earlier = earlier.filter(|known| known.position.index > self.commit).filter(is_in_log);
-        earlier.map_or(self.commit, |known| known.position.index)
+        let earlier = earlier.filter(|saved| saved.position.index > self.commit).filter(is_in_log);
+        earlier.map_or(self.commit, |saved| saved.position.index)
     }
 
     /// Returns the last entry that is both committed and durable on this node, to be saved as
     /// [`Remembered::committed`].
     ///
-    /// Returns `None` until the current term is durable. A commit binds only the leaders of its own
-    /// and later terms, so a node that restarted in an earlier term could halt on a legitimate
-    /// leader (Figure 8).
+    /// Returns `None` until the current term is durable. Otherwise the node could restart in an
+    /// earlier term, whose leader may legitimately lack the committed entry (Figure 8). The node
+    /// would mistake that for a safety violation and halt.
     pub(crate) fn durable_commit(&self) -> Option<Base> {
         if mutant!("record_commit_before_term", self.hard_state_barrier().is_some(), false) {
             return None;

@@ -19,8 +19,8 @@ use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The `stream` value that marks a keep-alive, which is a heartbeat that carries no log
-/// information.
+/// The value of `AppendEntries::stream` in a heartbeat that only keeps the follower from timing out
+/// and does not check its log.
 const KEEP_ALIVE: u64 = 0;
 
 // Leader side.
@@ -44,7 +44,7 @@ impl Raft {
 
     pub(super) fn tick_leader(&mut self) {
         self.check_quorum();
-        self.forget_removed();
+        self.drop_removed_followers();
         self.advance_catch_up();
         self.raise_log_version();
         let now = self.now;
@@ -150,8 +150,9 @@ impl Raft {
             let Some(progress) = leader.progress.get_mut(&peer) else { return };
             let next = progress.next_index;
             let prev = next.previous();
-            // Check for compacted entries before checking the window: in-flight messages may have
-            // been lost, and their entries can no longer be resent (T-67).
+            // Switch to a snapshot if the follower's next entries are compacted, even if its window
+            // is full. The messages in flight may have been lost, and their entries can no longer
+            // be resent.
             if progress.mode != ProgressMode::Snapshot && self.log.term_at(prev).is_none() {
                 return self.start_snapshot(peer);
             }
@@ -159,7 +160,7 @@ impl Raft {
                 ProgressMode::Probe => !progress.probing,
                 ProgressMode::Replicate => {
                     next <= self.log.last().index
-                        && progress.window_has_room(self.options.window_messages, self.options.window_bytes)
+                        && progress.window_has_capacity(self.options.window_messages, self.options.window_bytes)
                 }
                 ProgressMode::Snapshot => false,
             };
@@ -221,7 +222,7 @@ impl Raft {
         progress.last_contact_at = now;
         progress.counted = reply.counted;
         if !reply.counted {
-            progress.lost = Index::ZERO;
+            progress.lost_up_to = Index::ZERO;
         }
         progress.round = progress.round.max(reply.round);
         progress.flow.on_heartbeat_reply(
@@ -238,12 +239,12 @@ impl Raft {
                 return self.ignore(envelope, IgnoreReason::Malformed);
             }
             AppendOutcome::Accepted { match_index } => {
-                self.count_dispute(envelope.from, None);
+                self.record_follower_divergence(envelope.from, None);
                 self.on_accepted(envelope.from, reply.stream, match_index);
             }
             AppendOutcome::Disputed { match_index, index, .. } => {
                 self.on_accepted(envelope.from, reply.stream, match_index);
-                self.count_dispute(envelope.from, Some(index));
+                self.record_follower_divergence(envelope.from, Some(index));
             }
             AppendOutcome::Rejected { prev, hint } => self.on_rejected(envelope, reply.stream, prev, hint),
         }
@@ -269,28 +270,30 @@ impl Raft {
     fn on_rejected(&mut self, envelope: &Envelope, stream: u64, prev: Index, hint: LogPosition) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&envelope.from) else { return };
-        // A quarantined follower may reject entries that it had acknowledged, because they were
-        // corrupted in its memory.
+        // A follower whose entries were corrupted in memory may reject entries that it had
+        // acknowledged, so lower its match index.
         if stream == progress.stream && !progress.counted {
             progress.match_index = progress.match_index.min(hint.index);
         }
-        // Any other follower keeps its acknowledged entries until it restarts, so a rejection at or
+        // A healthy follower never loses acknowledged entries while it runs, so a rejection at or
         // below `match_index` is stale.
-        let late = stream != progress.stream
+        let is_stale = stream != progress.stream
             || prev <= progress.match_index
             || (progress.mode == ProgressMode::Probe && prev != progress.next_index.previous());
-        if late {
+        if is_stale {
             return self.ignore(envelope, IgnoreReason::LateAnswer);
         }
         mutant!("rejection_moves_match", (), progress.match_index = hint.index);
-        let lost = (hint.index < progress.former_match).then_some(progress.former_match);
+        let lost = (hint.index < progress.match_before_restart).then_some(progress.match_before_restart);
         if let Some(had) = lost {
-            progress.former_match = Index::ZERO;
-            // Do not notify a quarantined follower, which already knows that it lost entries.
-            progress.lost = if progress.counted { had } else { Index::ZERO };
+            progress.match_before_restart = Index::ZERO;
+            // Notify the follower of its lost entries, unless its reply shows that it already
+            // knows.
+            progress.lost_up_to = if progress.counted { had } else { Index::ZERO };
         }
-        // Backtracking takes at most one probe per term: the follower has skipped its terms above
-        // `prev.term`, and the leader skips its own terms above `hint.term`.
+        // Skip whole terms when searching for the last matching entry, so that each term costs at
+        // most one probe. The follower's hint already skips its conflicting terms, and the leader
+        // now skips its own.
         let base = self.log.base().position.index;
         let last_match = if prev <= base || hint.index < base {
             // The log no longer has these entries, so the follower needs a snapshot.
@@ -312,18 +315,18 @@ impl Raft {
     }
 
     /// Tells a follower that it lost entries across a restart. The message is repeated until the
-    /// follower enters quarantine or has the entries again. The follower may be unable to detect
+    /// follower confirms the loss or has the entries again. The follower may be unable to detect
     /// the loss itself, because a directory restored from a backup looks intact.
     fn send_lost_entries(&mut self, peer: NodeId) {
-        let Some(progress) = self.progress_of(peer) else { return };
-        let had = progress.lost;
+        let Some(progress) = self.progress_mut(peer) else { return };
+        let had = progress.lost_up_to;
         let your_epoch = progress.epoch;
         if had > progress.match_index {
             self.send(peer, Message::LostEntries { had, your_epoch });
         }
     }
 
-    pub(super) fn progress_of(&mut self, peer: NodeId) -> Option<&mut Progress> {
+    pub(super) fn progress_mut(&mut self, peer: NodeId) -> Option<&mut Progress> {
         match &mut self.role {
             RoleState::Leader(leader) => leader.progress.get_mut(&peer),
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => None,
@@ -333,7 +336,7 @@ impl Raft {
 
 // Follower side.
 impl Raft {
-    pub(super) fn not_checked(&self, stream: u64, round: u64) -> Message {
+    pub(super) fn not_checked_reply(&self, stream: u64, round: u64) -> Message {
         self.append_reply(stream, round, AppendOutcome::NotChecked)
     }
 
@@ -378,9 +381,9 @@ impl Raft {
         self.reset_election_timer();
         self.last_leader_contact = Some((leader, self.now));
         if self.options.leases {
-            // This node's promise not to vote (the leader's lease) starts now. Discard overdue
-            // ticks, which would otherwise end the promise early.
-            self.clock.forget_gap();
+            // The leader's lease relies on this node not voting for a full election timeout from
+            // now. Discard overdue ticks, which would make that timeout expire early.
+            self.clock.discard_overdue_ticks();
         }
         self.end_transfer();
         true
@@ -391,10 +394,10 @@ impl Raft {
             return;
         }
         if mutant!("append_during_install", self.installing.is_some(), false) {
-            let message = self.not_checked(append.stream, append.round);
+            let message = self.not_checked_reply(append.stream, append.round);
             return self.send(from, message);
         }
-        if !well_formed(&append, self.hard_state.current_term) {
+        if !is_well_formed(&append, self.hard_state.current_term) {
             return self.emit(EventKind::Ignored {
                 from,
                 message: Message::AppendEntries(append).kind(),
@@ -434,9 +437,9 @@ impl Raft {
         let commit_max = mutant!("commit_beyond_verified", verified, self.log.last().index);
         self.commit_to(append.commit.min(commit_max));
         if let Some((index, digest)) = append.applied
-            && let Some(evidence) = mutant!("skip_digest_check", self.machine.expect_digest(index, digest), None)
+            && let Some(mismatch) = mutant!("skip_digest_check", self.machine.expect_digest(index, digest), None)
         {
-            self.start_dispute(evidence);
+            self.report_divergence(mismatch);
         }
         self.check_loss_repaired(append, verified);
         let verified = mutant!("ack_whole_log", verified, self.log.last().index);
@@ -460,7 +463,7 @@ impl Raft {
         self.check_previous(append)?;
         let verified = entries.last().map_or(append.prev.index, |entry| entry.index);
         self.repair_entries(&entries);
-        let new = self.first_new(&entries)?;
+        let new = self.first_new_entry(&entries)?;
         mutant!("truncate_after_message", (), {
             if verified < self.log.last().index && verified >= self.commit {
                 self.log.truncate(verified.next(), self.commit);
@@ -482,7 +485,7 @@ impl Raft {
         }
         match self.log.term_at(prev.index) {
             Some(term) if term == prev.term => {}
-            Some(term) if prev.index <= self.known_commit() => {
+            Some(term) if prev.index <= self.highest_known_commit() => {
                 return Err(AppendError::Violated(format!(
                     "Leader Completeness (§5.4): entry {} is committed here in term {term}, but the leader has term {}",
                     prev.index, prev.term
@@ -492,7 +495,7 @@ impl Raft {
         }
         match (append.prev_chain, self.log.chain_at(prev.index)) {
             (Some(theirs), Some(ours)) if mutant!("skip_previous_chain", theirs != ours, false) => {
-                Err(self.broken_chain(prev))
+                Err(self.chain_mismatch_error(prev))
             }
             (Some(_) | None, Some(_) | None) => Ok(()),
         }
@@ -500,16 +503,16 @@ impl Raft {
 
     /// Returns the position of the first of `entries` that is missing from the log or has a
     /// different term there.
-    fn first_new(&mut self, entries: &[Entry]) -> Result<Option<usize>, AppendError> {
+    fn first_new_entry(&mut self, entries: &[Entry]) -> Result<Option<usize>, AppendError> {
         let base = self.log.base().position.index;
         for (position, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.index > base) {
             match self.log.term_at(entry.index) {
                 Some(term) if term == entry.term => {
                     if self.log.chain_at(entry.index) != Some(entry.chain) {
-                        return Err(self.broken_chain(entry.position()));
+                        return Err(self.chain_mismatch_error(entry.position()));
                     }
                 }
-                Some(term) if entry.index <= self.known_commit() => {
+                Some(term) if entry.index <= self.highest_known_commit() => {
                     return Err(AppendError::Violated(format!(
                         "State Machine Safety (§5.4): entry {} is committed here in term {term}, but the leader has {}",
                         entry.index,
@@ -544,9 +547,9 @@ impl Raft {
             self.on_entries_truncated(first.index);
         }
         self.emit(EventKind::Appended { first, last });
-        self.note_version(&entries);
+        self.record_entry_versions(&entries);
         if entries.iter().any(|entry| entry.kind.is_from_client()) {
-            self.clock.note_command();
+            self.clock.record_command();
         }
         self.log.append_batch(entries);
         for configuration in configurations {
@@ -557,11 +560,11 @@ impl Raft {
 
     /// Classifies an entry that has the leader's index and term but a different hash chain. Either
     /// this log is corrupt in memory, or Log Matching was violated.
-    fn broken_chain(&mut self, at: LogPosition) -> AppendError {
+    fn chain_mismatch_error(&mut self, position: LogPosition) -> AppendError {
         match self.find_corruption() {
             Some(last_intact) => AppendError::CorruptInMemory { last_intact },
             None => AppendError::Violated(format!(
-                "Log Matching (§5.3): the logs differ before entry {at}, which both have, and this log is undamaged"
+                "Log Matching (§5.3): the logs differ before entry {position}, which both have, and this log is undamaged"
             )),
         }
     }
@@ -569,7 +572,7 @@ impl Raft {
 
 /// Why a follower did not store the entries of an AppendEntries.
 enum AppendError {
-    /// The log has no entry `prev`.
+    /// The log does not contain the entry that precedes the new ones.
     Mismatch,
     /// A received entry's hash chain does not match its content.
     Corrupt,
@@ -580,17 +583,17 @@ enum AppendError {
 }
 
 /// Returns whether the entries follow `prev` without gaps, with non-decreasing terms that do not
-/// exceed the sender's term (T-41).
-fn well_formed(append: &AppendEntries, term: Term) -> bool {
-    let mut before = append.prev;
-    if before.term > term || (before.index == Index::ZERO) != (before.term == Term::ZERO) {
+/// exceed the sender's term.
+fn is_well_formed(append: &AppendEntries, term: Term) -> bool {
+    let mut previous = append.prev;
+    if previous.term > term || (previous.index == Index::ZERO) != (previous.term == Term::ZERO) {
         return false;
     }
     for entry in &append.entries {
-        if entry.index != before.index.next() || entry.term < before.term || entry.term > term {
+        if entry.index != previous.index.next() || entry.term < previous.term || entry.term > term {
             return false;
         }
-        before = entry.position();
+        previous = entry.position();
     }
     true
 }

@@ -20,15 +20,14 @@ use super::chunks::{NextRead, SnapshotReceiver, SnapshotSender};
 use super::divergence::DigestMismatch;
 use super::event::{EventKind, IgnoreReason, ProgressMode};
 use super::interface::{Base, ChunkRequest, PersistSnapshot, SnapshotPiece, SnapshotRequest};
-use super::membership::Members;
+use super::membership::ConfigurationHistory;
 use super::message::{Envelope, InstallSnapshot, InstallSnapshotReply, Message, SnapshotMeta, SnapshotOutcome};
 use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// After a large snapshot, the next snapshot is due only when the log has grown by
-/// `snapshot size / this ratio`. The log is held in memory, so a longer delay would cost more than
-/// it saves.
+/// Limits how often a large state machine is snapshotted: the log must first grow by the last
+/// snapshot's size divided by this number. Waiting longer would use too much memory for the log.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// What the core knows of the state machine.
@@ -42,15 +41,22 @@ pub(super) struct MachineState {
     /// Size of the entries that are committed and not applied.
     pub(super) unapplied_bytes: u64,
     /// Whether a snapshot is being taken.
-    taking: bool,
+    is_taking_snapshot: bool,
     /// Whether the latest snapshot file is damaged, which makes a new snapshot due.
-    damaged: bool,
+    is_snapshot_damaged: bool,
 }
 
 impl MachineState {
     pub(super) fn new(snapshot: Option<&SnapshotMeta>) -> Self {
         let digests = snapshot.map(|meta| (meta.last.index, meta.digest)).into_iter().collect();
-        Self { digests, expected: None, bytes_since_snapshot: 0, unapplied_bytes: 0, taking: false, damaged: false }
+        Self {
+            digests,
+            expected: None,
+            bytes_since_snapshot: 0,
+            unapplied_bytes: 0,
+            is_taking_snapshot: false,
+            is_snapshot_damaged: false,
+        }
     }
 
     pub(super) fn latest_digest(&self) -> Option<(Index, Digest)> {
@@ -60,8 +66,8 @@ impl MachineState {
     /// Compares the leader's digest at `index` with this node's, and returns the mismatch, if any.
     /// If `index` is not applied yet, the comparison is deferred until it is.
     pub(super) fn expect_digest(&mut self, index: Index, digest: Digest) -> Option<DigestMismatch> {
-        match self.digests.binary_search_by_key(&index, |(at, _)| *at) {
-            Ok(found) => differing(index, self.digests[found].1, digest),
+        match self.digests.binary_search_by_key(&index, |(applied_index, _)| *applied_index) {
+            Ok(found) => compare_digests(index, self.digests[found].1, digest),
             Err(position) if position == self.digests.len() => {
                 self.expected.get_or_insert((index, digest));
                 None
@@ -70,18 +76,18 @@ impl MachineState {
         }
     }
 
-    fn applied(&mut self, applied: &[(Index, Digest)], digests_max: usize) -> Option<DigestMismatch> {
+    fn record_applied(&mut self, applied: &[(Index, Digest)], digests_max: usize) -> Option<DigestMismatch> {
         let reached = self.expected.take_if(|(index, _)| applied.last().is_some_and(|(last, _)| last >= index));
         self.digests.extend(applied);
         let excess = self.digests.len().saturating_sub(digests_max);
         self.digests.drain(..excess);
         let (index, theirs) = reached?;
-        let (_, ours) = applied.iter().find(|(at, _)| *at == index)?;
-        differing(index, *ours, theirs)
+        let (_, ours) = applied.iter().find(|(applied_index, _)| *applied_index == index)?;
+        compare_digests(index, *ours, theirs)
     }
 }
 
-fn differing(index: Index, ours: Digest, theirs: Digest) -> Option<DigestMismatch> {
+fn compare_digests(index: Index, ours: Digest, theirs: Digest) -> Option<DigestMismatch> {
     (ours != theirs).then_some(DigestMismatch { index, ours, theirs })
 }
 
@@ -97,8 +103,8 @@ impl Raft {
         self.machine.unapplied_bytes = self.machine.unapplied_bytes.saturating_sub(bytes);
         self.applied = index;
         self.emit(EventKind::Applied { index });
-        if let Some(difference) = self.machine.applied(applied, self.limits.digests) {
-            self.start_dispute(difference);
+        if let Some(mismatch) = self.machine.record_applied(applied, self.limits.digests) {
+            self.report_divergence(mismatch);
         }
         self.answer_ready_reads();
         self.take_snapshot_if_due();
@@ -129,22 +135,22 @@ impl Raft {
     /// damaged or the entries after it were evicted.
     fn is_snapshot_unusable(&self) -> bool {
         let is_behind = self.snapshot.as_ref().is_some_and(|meta| meta.last.index < self.log.base().position.index);
-        self.machine.damaged || is_behind
+        self.machine.is_snapshot_damaged || is_behind
     }
 
     fn take_snapshot_if_due(&mut self) {
         let covered = self.snapshot.as_ref().map_or(Index::ZERO, |meta| meta.last.index);
         let entries = self.applied.0 - covered.0;
-        let is_urgent = self.machine.damaged || (self.is_snapshot_unusable() && self.is_sending_snapshot());
+        let is_urgent = self.machine.is_snapshot_damaged || (self.is_snapshot_unusable() && self.is_sending_snapshot());
         let last_bytes = self.snapshot.as_ref().map_or(0, |meta| meta.size_bytes);
         let applied_bytes = self.machine.bytes_since_snapshot;
-        let is_long =
+        let exceeds_threshold =
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.options.snapshot_bytes);
         // Snapshot a large state machine again only after the log has grown in proportion to the
         // snapshot size (thesis §5.1.2).
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
-        let due = is_urgent || (is_long && is_worthwhile);
+        let due = is_urgent || (exceeds_threshold && is_worthwhile);
         // Postpone the new snapshot while a follower is receiving the current one, because that
         // follower would have to start over. Stop postponing once the log exceeds its entry or byte
         // limit and is also larger than the snapshot.
@@ -152,11 +158,11 @@ impl Raft {
             && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
         let can_wait = is_within_limits || self.log.bytes() < last_bytes;
         let postpone = can_wait && !is_urgent && self.is_sending_snapshot();
-        if !due || postpone || self.machine.taking {
+        if !due || postpone || self.machine.is_taking_snapshot {
             return;
         }
         let Some(request) = self.snapshot_request() else { return };
-        self.machine.taking = true;
+        self.machine.is_taking_snapshot = true;
         self.machine.bytes_since_snapshot = 0;
         mutant!("compact_before_snapshot_sync", (), {
             self.log.compact(self.applied.previous().max(self.log.base().position.index));
@@ -169,7 +175,7 @@ impl Raft {
     /// being replaced or differs from that of other nodes.
     #[must_use]
     pub fn snapshot_request(&self) -> Option<SnapshotRequest> {
-        if self.installing.is_some() || self.dispute.is_some() || self.is_membership_unknown() {
+        if self.installing.is_some() || self.divergence.is_some() || self.is_membership_unknown() {
             return None;
         }
         let term = self.log.term_at(self.applied)?;
@@ -213,9 +219,9 @@ impl Raft {
 
     /// Records a newly written snapshot as the latest, and compacts the log.
     pub(super) fn on_snapshot_taken(&mut self, meta: SnapshotMeta) {
-        self.machine.taking = false;
+        self.machine.is_taking_snapshot = false;
         let was_unusable = self.is_snapshot_unusable();
-        let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.damaged);
+        let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.is_snapshot_damaged);
         if damaged {
             // Forget the damaged snapshot, because its replacement may end at the same index.
             self.snapshot = None;
@@ -225,14 +231,15 @@ impl Raft {
             return;
         }
         self.emit(EventKind::SnapshotTaken { last: meta.last, size_bytes: meta.size_bytes });
-        let mut keep_from = self.log.before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
+        let mut keep_from =
+            self.log.index_before_tail(meta.last.index, self.options.keep_entries, self.limits.keep_bytes);
         // Keep the entries that a follower lacks, as long as sending the log is cheaper than
         // sending the snapshot.
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.min_active_match());
         }
-        // The log can be compacted up to an entry evicted from memory only if the snapshot ends at
-        // that entry. The snapshot then supplies the entry's term and chain hash.
+        // Compaction needs the term and chain hash of the last removed entry. If that entry was
+        // evicted from memory, they are available only when the snapshot ends at the same entry.
         let covered = (keep_from == meta.last.index).then_some(Base { position: meta.last, chain: meta.chain });
         let base = self.log.base_at(keep_from).or(covered).filter(|_| keep_from >= self.log.first_index());
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: false });
@@ -242,7 +249,7 @@ impl Raft {
         }
         if base.is_some() {
             self.log.compact(keep_from);
-            self.members.forget_before(mutant!("compaction_forgets_config", self.applied, self.log.last().index));
+            self.members.compact(mutant!("compaction_forgets_config", self.applied, self.log.last().index));
             self.pending_write.compact_to = base;
             self.emit(EventKind::Compacted { first: self.log.first_index() });
         }
@@ -258,7 +265,7 @@ impl Raft {
         let now = self.now;
         let timeout = self.options.election_timeout_ticks;
         let Some(meta) = self.snapshot.clone() else { return };
-        let Some(progress) = self.progress_of(peer) else { return };
+        let Some(progress) = self.progress_mut(peer) else { return };
         if progress.silent_ticks(now) >= timeout {
             return;
         }
@@ -300,7 +307,7 @@ impl Raft {
     pub(super) fn resume_snapshot(&mut self, peer: NodeId) {
         let now = self.now;
         let timeout: Ticks = 2 * self.options.heartbeat_ticks + self.options.election_timeout_ticks;
-        let Some(progress) = self.progress_of(peer) else { return };
+        let Some(progress) = self.progress_mut(peer) else { return };
         let acked_round = progress.round;
         let Some(sending) = &mut progress.sending else { return };
         if sending.is_overdue(now, timeout, acked_round) {
@@ -313,13 +320,13 @@ impl Raft {
     /// taken immediately.
     pub(super) fn on_snapshot_damaged(&mut self, last: LogPosition) {
         for &peer in &*self.peers() {
-            let sending = self.progress_of(peer).and_then(|progress| progress.sending.as_mut());
+            let sending = self.progress_mut(peer).and_then(|progress| progress.sending.as_mut());
             if let Some(sending) = sending.filter(|sending| sending.meta.last == last) {
                 sending.read_failed();
             }
         }
         let is_newest = self.snapshot.as_ref().is_some_and(|meta| meta.last == last);
-        if is_newest && !std::mem::replace(&mut self.machine.damaged, true) {
+        if is_newest && !std::mem::replace(&mut self.machine.is_snapshot_damaged, true) {
             self.emit(EventKind::SnapshotDamaged { last });
             self.take_snapshot_if_due();
         }
@@ -328,7 +335,7 @@ impl Raft {
     /// Restarts all snapshot transfers from offset zero, after the snapshot file was replaced.
     fn restart_snapshot_transfers(&mut self) {
         for &peer in &*self.peers() {
-            if let Some(sending) = self.progress_of(peer).and_then(|progress| progress.sending.as_mut()) {
+            if let Some(sending) = self.progress_mut(peer).and_then(|progress| progress.sending.as_mut()) {
                 sending.rewind(0);
                 self.request_chunk(peer);
             }
@@ -415,14 +422,14 @@ impl Raft {
 
 // Receiving snapshots.
 impl Raft {
-    pub(super) fn on_install_snapshot(&mut self, from: NodeId, piece: &InstallSnapshot) {
+    pub(super) fn on_install_snapshot(&mut self, from: NodeId, request: &InstallSnapshot) {
         if !self.follow(from) {
             return;
         }
         if self.installing.is_some() {
-            return self.reply_to_chunk(from, piece, SnapshotOutcome::Installing, None);
+            return self.reply_to_chunk(from, request, SnapshotOutcome::Installing, None);
         }
-        let last = piece.meta.last;
+        let last = request.meta.last;
         if last.term > self.hard_state.current_term || (last.index == Index::ZERO) != (last.term == Term::ZERO) {
             return self.emit(EventKind::Ignored {
                 from,
@@ -430,8 +437,8 @@ impl Raft {
                 why: IgnoreReason::Malformed,
             });
         }
-        self.repair_from_snapshot(&piece.meta);
-        if let Some(committed) = self.contradicted_by(last) {
+        self.repair_from_snapshot(&request.meta);
+        if let Some(committed) = self.conflicting_committed_entry(last) {
             return self.halt_on_violation(format!(
                 "Leader Completeness (§5.4): entry {committed} is committed here, but the leader's snapshot ends at {last}"
             ));
@@ -439,27 +446,27 @@ impl Raft {
         if mutant!("install_older_snapshot", last.index <= self.commit, false) {
             let match_index = self.commit.min(self.log.durable());
             let outcome = SnapshotOutcome::Installed { match_index };
-            return self.reply_to_chunk(from, piece, outcome, self.hard_state_barrier());
+            return self.reply_to_chunk(from, request, outcome, self.hard_state_barrier());
         }
         // Figure 13, rule 6: if the log already has everything that the snapshot covers, keep the
         // log, including its later entries.
         let is_in_log = mutant!(
             "keep_log_of_snapshot_length",
             self.log.contains(last)
-                && (self.quarantine.has_corrupt_entries() || self.log.chain_at(last.index) == Some(piece.meta.chain)),
+                && (self.quarantine.has_corrupt_entries() || self.log.chain_at(last.index) == Some(request.meta.chain)),
             self.log.last().index >= last.index
         );
         if mutant!("install_older_snapshot", is_in_log, false) {
             self.commit_to(last.index);
             let outcome = SnapshotOutcome::Installed { match_index: last.index };
-            return self.reply_to_chunk(from, piece, outcome, self.log_barrier(last.index));
+            return self.reply_to_chunk(from, request, outcome, self.log_barrier(last.index));
         }
-        if !self.store_chunk(piece) {
+        if !self.store_chunk(request) {
             let (next_offset, last_write) =
                 self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.last_write));
             // Reply only once the chunk is written, so that the follower buffers at most one window
             // of chunks.
-            return self.reply_to_chunk(from, piece, SnapshotOutcome::Continue { next_offset }, Some(last_write));
+            return self.reply_to_chunk(from, request, SnapshotOutcome::Continue { next_offset }, Some(last_write));
         }
         let Some(receiving) = self.receiving.take() else { return };
         if mutant!("mix_snapshot_chunks", receiving.checksum() != receiving.meta.checksum, false) {
@@ -468,49 +475,50 @@ impl Raft {
                 message: super::MessageKind::InstallSnapshot,
                 why: IgnoreReason::Corrupt,
             });
-            return self.reply_to_chunk(from, piece, SnapshotOutcome::Corrupt, None);
+            return self.reply_to_chunk(from, request, SnapshotOutcome::Corrupt, None);
         }
         self.emit(EventKind::SnapshotReceived { last });
         let meta = receiving.meta;
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: true });
         self.installing = Some(meta);
-        self.reply_to_chunk(from, piece, SnapshotOutcome::Installing, None);
+        self.reply_to_chunk(from, request, SnapshotOutcome::Installing, None);
     }
 
-    /// Returns a committed local entry that conflicts with a log ending at `last`, if any.
-    fn contradicted_by(&self, last: LogPosition) -> Option<LogPosition> {
-        let index = last.index.min(self.known_commit());
+    /// Returns a committed entry on this node that conflicts with the leader's snapshot, if any.
+    /// `last` is the snapshot's last entry.
+    fn conflicting_committed_entry(&self, last: LogPosition) -> Option<LogPosition> {
+        let index = last.index.min(self.highest_known_commit());
         let term = self.log.term_at(index)?;
         let contradicts = if index == last.index { term != last.term } else { term > last.term };
         contradicts.then_some(LogPosition { index, term })
     }
 
     /// Stores a chunk if it is the next one expected. Returns whether the snapshot is complete.
-    fn store_chunk(&mut self, piece: &InstallSnapshot) -> bool {
-        let write = self.writes + 1;
+    fn store_chunk(&mut self, request: &InstallSnapshot) -> bool {
+        let write = self.last_write_number + 1;
         if self
             .receiving
             .as_ref()
-            .is_none_or(|receiving| mutant!("mix_snapshot_chunks", receiving.meta != piece.meta, false))
+            .is_none_or(|receiving| mutant!("mix_snapshot_chunks", receiving.meta != request.meta, false))
         {
-            self.receiving = Some(SnapshotReceiver::new(piece.meta.clone()));
+            self.receiving = Some(SnapshotReceiver::new(request.meta.clone()));
         }
         let Some(receiving) = &mut self.receiving else { return false };
-        if receiving.accept(piece.offset, &piece.chunk, write) {
+        if receiving.accept(request.offset, &request.chunk, write) {
             self.pending_write.pieces.push(SnapshotPiece {
                 last: receiving.meta.last,
-                offset: piece.offset,
-                bytes: piece.chunk.clone(),
+                offset: request.offset,
+                bytes: request.chunk.clone(),
             });
         }
         receiving.is_complete()
     }
 
-    fn reply_to_chunk(&mut self, to: NodeId, piece: &InstallSnapshot, outcome: SnapshotOutcome, after: Option<u64>) {
+    fn reply_to_chunk(&mut self, to: NodeId, request: &InstallSnapshot, outcome: SnapshotOutcome, after: Option<u64>) {
         let message = Message::InstallSnapshotReply(InstallSnapshotReply {
-            last: piece.meta.last,
-            stream: piece.stream,
-            round: piece.round,
+            last: request.meta.last,
+            stream: request.stream,
+            round: request.round,
             counted: !self.quarantine.is_active(),
             outcome,
         });
@@ -519,7 +527,7 @@ impl Raft {
     }
 
     /// Finishes installing a received snapshot, once it is durable and restored. The log base,
-    /// commit index and applied index all move in one step (T-63).
+    /// commit index and applied index all move in one step.
     pub(super) fn on_snapshot_installed(&mut self, meta: SnapshotMeta) {
         if self.installing.as_ref() != Some(&meta) {
             return;
@@ -530,13 +538,16 @@ impl Raft {
         self.commit = last.index;
         self.dispatched = last.index;
         self.applied = last.index;
-        self.recount_version();
+        self.recompute_required_version();
         self.has_version(meta.configuration.version());
-        mutant!("install_keeps_config", self.members = Members::recovered(&meta.configuration, Some(&meta), &[]));
+        mutant!(
+            "install_keeps_config",
+            self.members = ConfigurationHistory::recovered(&meta.configuration, Some(&meta), &[])
+        );
         self.on_members_changed();
         self.machine = MachineState::new(Some(&meta));
-        self.dispute = None;
-        self.clock.note_command();
+        self.divergence = None;
+        self.clock.record_command();
         self.emit(EventKind::SnapshotInstalled { last });
         self.check_removal();
         self.answer_ready_reads();

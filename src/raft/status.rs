@@ -63,7 +63,8 @@ pub struct PeerStatus {
     pub silent_ticks: Ticks,
     /// The progress of the snapshot being sent, as (acknowledged bytes, total bytes).
     pub snapshot: Option<(u64, u64)>,
-    /// Whether the follower's log counts towards a commit. False while the follower is quarantined.
+    /// Whether the follower's log counts towards a commit. False while the follower may be missing
+    /// entries that it once acknowledged.
     pub counted: bool,
 }
 
@@ -122,7 +123,7 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// Number of waiting reads.
     pub pending_reads: usize,
-    /// The log version that all members support.
+    /// The log format version that all members support.
     pub log_version: LogVersion,
 }
 
@@ -169,7 +170,8 @@ impl Raft {
         self.halted.as_deref()
     }
 
-    /// Returns the configuration as of `index`, which must not be far behind the applied index.
+    /// Returns the configuration that was active at `index`. Log compaction discards configurations
+    /// that were superseded at the applied index, so the result for an old index may be too new.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         self.members.at(index)
@@ -190,9 +192,9 @@ impl Raft {
             RoleState::Candidate => (Role::Candidate, self.votes.as_ref(), None),
             RoleState::Leader(leader) => (Role::Leader, None, Some(leader)),
         };
-        let answered = |wanted: bool| -> Vec<NodeId> {
+        let voters_who_replied = |wanted: bool| -> Vec<NodeId> {
             let votes = votes.into_iter().flatten();
-            votes.filter(|(_, answer)| **answer == wanted).map(|(voter, _)| *voter).collect()
+            votes.filter(|(_, granted)| **granted == wanted).map(|(voter, _)| *voter).collect()
         };
         Status {
             id: self.options.id,
@@ -201,8 +203,8 @@ impl Raft {
             hard_state: self.hard_state,
             configuration: self.members.current().clone(),
             leader: self.leader,
-            votes: answered(true),
-            refusals: answered(false),
+            votes: voters_who_replied(true),
+            refusals: voters_who_replied(false),
             first_index: self.log.first_index(),
             last: self.log.last(),
             durable: self.log.durable(),

@@ -19,10 +19,10 @@ use crate::util::mutants::mutant;
 
 /// A leadership transfer may take this many round trips or one election timeout, whichever is
 /// longer.
-const ROUND_TRIPS: Ticks = 10;
+const DEADLINE_ROUND_TRIPS: Ticks = 10;
 /// A leadership transfer's deadline allows for this many sequential disk writes: the last entries,
 /// the candidate's vote, the other nodes' votes, and one spare.
-const WRITES: Ticks = 4;
+const DEADLINE_WRITES: Ticks = 4;
 
 /// An error from a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -62,17 +62,17 @@ pub enum TransferError {
     TookTooLong(NodeId),
 }
 
-/// A leadership transfer in progress. It lasts until a new leader is known or `ends_at` passes.
+/// A leadership transfer in progress. It lasts until a new leader is known or `deadline` passes.
 #[derive(Clone, Debug)]
 pub(super) struct Transfer {
     ticket: Ticket,
     to: NodeId,
-    ends_at: Ticks,
+    deadline: Ticks,
     /// The tick at which `TimeoutNow` was last sent to the target.
     timeout_now_sent_at: Option<Ticks>,
     /// Commands received during the transfer.
-    waiting: Vec<Proposal>,
-    waiting_bytes: u64,
+    queued: Vec<Proposal>,
+    queued_bytes: u64,
 }
 
 // Leader side.
@@ -80,19 +80,19 @@ impl Raft {
     pub(super) fn on_transfer(&mut self, ticket: Ticket, to: Option<NodeId>) {
         match self.transfer_target(to) {
             Ok((to, round_trip)) => {
-                let timeout = self.options.election_timeout_ticks.max(ROUND_TRIPS * round_trip);
-                let ends_at = self.now + timeout + WRITES * self.write_ticks;
+                let timeout = self.options.election_timeout_ticks.max(DEADLINE_ROUND_TRIPS * round_trip);
+                let deadline = self.now + timeout + DEADLINE_WRITES * self.write_ticks;
                 self.transfer = Some(Transfer {
                     ticket,
                     to,
-                    ends_at,
+                    deadline,
                     timeout_now_sent_at: None,
-                    waiting: Vec::new(),
-                    waiting_bytes: 0,
+                    queued: Vec::new(),
+                    queued_bytes: 0,
                 });
                 self.emit(EventKind::TransferStarted { to });
             }
-            Err(why) => self.effects.replies.push((ticket, Outcome::Transferred(Err(why)))),
+            Err(error) => self.effects.replies.push((ticket, Outcome::Transferred(Err(error)))),
         }
     }
 
@@ -124,7 +124,7 @@ impl Raft {
         if progress.silent_ticks(self.now) >= self.options.election_timeout_ticks {
             return Err(TransferError::NotInContact(peer));
         }
-        if !progress.counted || progress.disputes {
+        if !progress.counted || progress.has_diverged {
             return Err(TransferError::Quarantined(peer));
         }
         if progress.mode == ProgressMode::Snapshot {
@@ -150,12 +150,12 @@ impl Raft {
             RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate => 0,
         };
         let Some(transfer) = &mut self.transfer else { return Some(proposal) };
-        let uncommitted_bytes = uncommitted_bytes + transfer.waiting_bytes;
+        let uncommitted_bytes = uncommitted_bytes + transfer.queued_bytes;
         if uncommitted_bytes >= self.options.uncommitted_bytes_max {
             self.effects.replies.push((proposal.ticket, Outcome::Busy { uncommitted_bytes }));
         } else {
-            transfer.waiting_bytes += proposal.command.len() as u64;
-            transfer.waiting.push(proposal);
+            transfer.queued_bytes += proposal.command.len() as u64;
+            transfer.queued.push(proposal);
         }
         None
     }
@@ -166,14 +166,14 @@ impl Raft {
         let last = self.log.last();
         let RoleState::Leader(leader) = &self.role else { return };
         let Some(transfer) = &mut self.transfer else { return };
-        let has_all = leader.progress.get(&transfer.to).is_some_and(|progress| progress.match_index == last.index);
+        let is_caught_up = leader.progress.get(&transfer.to).is_some_and(|progress| progress.match_index == last.index);
         let is_due = transfer
             .timeout_now_sent_at
             .is_none_or(|timeout_now_sent_at| self.now - timeout_now_sent_at >= self.options.heartbeat_ticks);
-        if has_all && is_due {
+        if is_caught_up && is_due {
             transfer.timeout_now_sent_at = Some(self.now);
             let to = transfer.to;
-            self.give_up_lease();
+            self.revoke_lease();
             self.send(to, Message::TimeoutNow { last });
         }
     }
@@ -190,7 +190,7 @@ impl Raft {
 
     /// Ends the transfer if its deadline has passed.
     pub(super) fn expire_transfer(&mut self) {
-        let is_expired = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.ends_at);
+        let is_expired = self.transfer.as_ref().is_some_and(|transfer| self.now >= transfer.deadline);
         if mutant!("transfer_without_deadline", is_expired, false) {
             self.end_transfer();
         }
@@ -199,14 +199,14 @@ impl Raft {
     /// Ends the transfer, reports its result and resubmits the queued proposals. Called when a
     /// leader is known or the deadline passes.
     pub(super) fn end_transfer(&mut self) {
-        let Some(Transfer { ticket, to, waiting, .. }) = self.transfer.take() else { return };
+        let Some(Transfer { ticket, to, queued, .. }) = self.transfer.take() else { return };
         let leader = self.leader;
         let outcome = leader.filter(|leader| *leader != self.options.id).ok_or(TransferError::TookTooLong(to));
         if outcome.is_err() {
             self.emit(EventKind::TransferFailed { to });
         }
         self.effects.replies.push((ticket, Outcome::Transferred(outcome)));
-        for proposal in waiting {
+        for proposal in queued {
             mutant!(
                 "append_refused_command",
                 (),
@@ -227,7 +227,7 @@ impl Raft {
             || !is_up_to_date
             || !self.can_campaign()
             || !is_voter
-            || self.dispute.is_some()
+            || self.divergence.is_some()
         {
             return self.ignore(envelope, IgnoreReason::NotReady);
         }

@@ -93,8 +93,8 @@ counter! {
     Epoch
 }
 
-/// Identifies one run of a node. Copies of a data directory can have the same `epoch` (start
-/// count), but their random `boot` values differ.
+/// Identifies one run of a node, from start to exit. The start count alone is not unique if a data
+/// directory is copied, so a random value is included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
     /// The number of times the store has been opened, including this one.
@@ -169,8 +169,8 @@ pub struct SyncPoint {
     pub index: Index,
 }
 
-/// Term and vote, which must be durable before a message that depends on them leaves (paper Figure
-/// 2, persistent state). They are always written together.
+/// The current term and vote (paper Figure 2, persistent state). They are written together, and
+/// must be durable before a message that depends on them is sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
     /// Latest term that the node has seen.

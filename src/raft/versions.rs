@@ -37,7 +37,7 @@ pub struct LogVersion {
     pub waits_for: Option<NodeId>,
 }
 
-/// Version information that is not part of the configuration.
+/// The log format versions that peers support, and those that this node's data requires.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Versions {
     /// The entry version that each connected peer supports.
@@ -94,8 +94,8 @@ impl Raft {
     /// appends newer entries.
     #[must_use]
     pub fn log_version(&self) -> u16 {
-        let decided = self.members.at(self.commit).log_version();
-        decided.max(self.options.log_version).max(self.present_version())
+        let committed = self.members.at(self.commit).log_version();
+        committed.max(self.options.log_version).max(self.present_version())
     }
 
     /// Returns the minimum version required to read the current log and state.
@@ -104,21 +104,21 @@ impl Raft {
         self.versions.log.max(self.versions.state)
     }
 
-    /// Records that the state machine's contents already require `version`, which implies that
-    /// every member supports that version.
+    /// Records that the state machine contains data of log format `version`. Every member must
+    /// support that version, or the data would not have been written.
     pub fn has_version(&mut self, version: u16) {
         self.versions.state = self.versions.state.max(version);
     }
 
     /// Records the version of entries received from a leader. The leader appended them only after
     /// checking that every member supports that version.
-    pub(super) fn note_version(&mut self, entries: &[Entry]) {
+    pub(super) fn record_entry_versions(&mut self, entries: &[Entry]) {
         self.versions.log = self.versions.log.max(version_of(entries));
     }
 
-    /// Recomputes the log's required version after a truncation, which may have removed all newer
-    /// entries.
-    pub(super) fn recount_version(&mut self) {
+    /// Recomputes the format version needed to read the log. A truncation can lower it by removing
+    /// the entries that used a newer format.
+    pub(super) fn recompute_required_version(&mut self) {
         self.versions.log = self.log.version();
     }
 
@@ -128,7 +128,8 @@ impl Raft {
         self.raise_log_version();
     }
 
-    /// Returns `true` if this node is the leader and supports a version above the log version.
+    /// Returns `true` if this node is the leader and could upgrade the log format. The caller
+    /// should then report the peers' versions with `Input::Versions`.
     #[must_use]
     pub fn wants_versions(&self) -> bool {
         self.is_leader() && self.log_version() < self.options.reads
@@ -141,17 +142,20 @@ impl Raft {
 
     /// Returns the member with the lowest supported version, and that version. A disconnected
     /// member counts as version zero.
-    fn oldest_member(&self, members: &[NodeId]) -> Option<(NodeId, u16)> {
-        let reads = |node: &NodeId| {
+    fn lowest_version_member(&self, members: &[NodeId]) -> Option<(NodeId, u16)> {
+        let supported = |node: &NodeId| {
             if *node == self.options.id {
                 self.options.reads
             } else {
                 self.versions.peers.get(node).copied().unwrap_or_default()
             }
         };
-        // On a tie, report this node as the oldest. A peer's negotiated version is capped by this
-        // node's version, so the peer may really support a newer one.
-        members.iter().map(|node| (*node, reads(node))).min_by_key(|(node, reads)| (*reads, *node != self.options.id))
+        // If this node and a peer tie for the lowest version, report this node. A connection's
+        // version is the lower of both sides' versions, so the peer may support a newer one.
+        members
+            .iter()
+            .map(|node| (*node, supported(node)))
+            .min_by_key(|(node, supported)| (*supported, *node != self.options.id))
     }
 
     /// On a leader, appends an entry that raises the log version once all members support a newer
@@ -163,22 +167,22 @@ impl Raft {
         }
         let current = self.members.current();
         let is_changing = current.is_joint() || current.index() > self.commit || leader.catch_up.is_some();
-        let reads = self.oldest_member(&current.members()).map_or(0, |(_, reads)| reads);
+        let supported = self.lowest_version_member(&current.members()).map_or(0, |(_, supported)| supported);
         if is_changing
             || self.transfer.is_some()
             || !self.has_committed_own_term()
-            || reads < LOG_VERSION_SINCE
-            || reads <= self.log_version()
+            || supported < LOG_VERSION_SINCE
+            || supported <= self.log_version()
         {
             return;
         }
-        let next = current.with_log_version(reads, true);
+        let next = current.with_log_version(supported, true);
         self.append_configuration(&next);
     }
 
-    /// Checks that the members can read configuration `next`. If the log version predates
-    /// membership changes, `next` also raises the log version. Members that `next` removes need not
-    /// support the new version.
+    /// Checks that all remaining members can read the configuration `next`, and returns the
+    /// configuration to append. If the log format is too old for membership changes, the returned
+    /// configuration also upgrades the format. Members that are being removed are not checked.
     pub(super) fn ensure_readable(&self, next: Configuration) -> Result<Configuration, ChangeRefusal> {
         if self.log_version() >= MEMBERS_SINCE {
             return Ok(next);
@@ -186,11 +190,11 @@ impl Raft {
         let current = self.members.current();
         let mut staying = next.after_joint().members();
         staying.retain(|node| current.is_member(*node));
-        match self.oldest_member(&staying) {
-            Some((node, reads)) if reads < LOG_VERSION_SINCE => Err(ChangeRefusal::Unread(node)),
-            oldest_member => {
-                let reads = oldest_member.map_or(self.options.reads, |(_, reads)| reads);
-                Ok(next.with_log_version(reads, false))
+        match self.lowest_version_member(&staying) {
+            Some((node, supported)) if supported < LOG_VERSION_SINCE => Err(ChangeRefusal::Unread(node)),
+            lowest_version_member => {
+                let supported = lowest_version_member.map_or(self.options.reads, |(_, supported)| supported);
+                Ok(next.with_log_version(supported, false))
             }
         }
     }
@@ -198,8 +202,9 @@ impl Raft {
     pub(super) fn log_version_status(&self) -> LogVersion {
         let version = self.log_version();
         let is_behind = self.is_leader() && version < VERSION;
-        let oldest_member = is_behind.then(|| self.oldest_member(&self.members.current().members())).flatten();
-        let waits_for = oldest_member.filter(|(_, reads)| *reads < VERSION).map(|(node, _)| node);
+        let lowest_version_member =
+            is_behind.then(|| self.lowest_version_member(&self.members.current().members())).flatten();
+        let waits_for = lowest_version_member.filter(|(_, supported)| *supported < VERSION).map(|(node, _)| node);
         LogVersion { version, waits_for }
     }
 }

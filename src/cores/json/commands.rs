@@ -62,7 +62,7 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
         return dump(cores, fields);
     }
     let quiet = fields.flag("quiet", false)?;
-    let answer = match name {
+    let response = match name {
         "log" => log(cores, fields),
         "campaign" => campaign(cores, fields),
         "tick" => tick(cores, fields),
@@ -81,7 +81,7 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
         "release_disk" => on_running(cores, fields, Cores::release_disk),
         "crash" => on_running(cores, fields, Cores::crash),
         "restart" => {
-            let id = known_node(cores, fields)?;
+            let id = existing_node(cores, fields)?;
             cores.restart(id);
             Ok(vec![("node", id.into())])
         }
@@ -93,14 +93,14 @@ pub(super) fn run(cores: &mut Option<Cores<Recorder>>, name: &str, fields: &mut 
         core.events.clear();
         core.answers.clear();
     }
-    let mut answer = answer?;
-    add_report(&mut answer, report, quiet, matches!(name, "deliver" | "stabilize"));
-    Ok(answer)
+    let mut response = response?;
+    add_report(&mut response, report, quiet, matches!(name, "deliver" | "stabilize"));
+    Ok(response)
 }
 
 /// Adds a command's effects to its response. If `quiet` is set, messages are only counted and
-/// events are omitted. `moves` is set for commands that deliver or drop messages.
-fn add_report(answer: &mut Vec<(&'static str, Json)>, report: Report, quiet: bool, moves: bool) {
+/// events are omitted. `delivers_messages` is set for commands that deliver or drop messages.
+fn add_report(response: &mut Vec<(&'static str, Json)>, report: Report, quiet: bool, delivers_messages: bool) {
     let messages = |messages: Messages| {
         if quiet {
             let mut counts = BTreeMap::new();
@@ -112,53 +112,53 @@ fn add_report(answer: &mut Vec<(&'static str, Json)>, report: Report, quiet: boo
         Json::List(messages.into_iter().map(|(_, message)| message).collect())
     };
     let Report { moved, sent, events, answers } = report;
-    if moves {
-        answer.push(("moved", messages(moved)));
+    if delivers_messages {
+        response.push(("moved", messages(moved)));
     }
     if !sent.is_empty() {
-        answer.push(("sent", messages(sent)));
+        response.push(("sent", messages(sent)));
     }
     if !events.is_empty() && !quiet {
-        answer.push(("happened", Json::List(events)));
+        response.push(("happened", Json::List(events)));
     }
     if !answers.is_empty() {
-        answer.push(("answers", Json::List(answers)));
+        response.push(("answers", Json::List(answers)));
     }
 }
 
-pub(super) fn check_known(cores: &Cores<Recorder>, ids: &[NodeId]) -> Result<(), CommandError> {
+pub(super) fn check_exist(cores: &Cores<Recorder>, ids: &[NodeId]) -> Result<(), CommandError> {
     let last = NodeId(cores.nodes.len() as u64);
     let unknown = ids.iter().find(|id| !cores.nodes.contains_key(id));
     unknown.map_or(Ok(()), |id| Err(CommandError::UnknownNode { id: *id, last }))
 }
 
 fn check_running(cores: &Cores<Recorder>, ids: &[NodeId]) -> Result<(), CommandError> {
-    check_known(cores, ids)?;
+    check_exist(cores, ids)?;
     ids.iter().find(|id| !cores.is_up(**id)).map_or(Ok(()), |id| Err(CommandError::NodeCrashed(*id)))
 }
 
 /// Reads the `node` field, and checks that the node exists.
-fn known_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
+fn existing_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
     let id = fields.require("node", "a node such as \"n1\"", node)?;
-    check_known(cores, &[id])?;
+    check_exist(cores, &[id])?;
     Ok(id)
 }
 
 /// Reads the `node` field, and checks that the node is running.
 fn running_node(cores: &Cores<Recorder>, fields: &mut Fields) -> Result<NodeId, CommandError> {
-    let id = known_node(cores, fields)?;
+    let id = existing_node(cores, fields)?;
     check_running(cores, &[id])?;
     Ok(id)
 }
 
-/// Applies `act` to the running node that the command names, and responds with the node's id.
+/// Applies `action` to the running node that the command names, and responds with the node's id.
 fn on_running(
     cores: &mut Cores<Recorder>,
     fields: &mut Fields,
-    act: impl Fn(&mut Cores<Recorder>, NodeId),
+    action: impl Fn(&mut Cores<Recorder>, NodeId),
 ) -> CommandResult {
     let id = running_node(cores, fields)?;
-    act(cores, id);
+    action(cores, id);
     Ok(vec![("node", id.into())])
 }
 
@@ -176,7 +176,7 @@ fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> CommandRes
     let configuration = Configuration::new(voters);
     let options = options(fields, Options::new(NodeId(1), configuration.clone()))?;
     let seed = fields.number("seed")?.unwrap_or(1);
-    let answer = vec![
+    let response = vec![
         ("version", VERSION.into()),
         ("nodes", all.clone().into()),
         ("voters", configuration.voters().to_vec().into()),
@@ -187,7 +187,7 @@ fn nodes(cores: &mut Option<Cores<Recorder>>, fields: &mut Fields) -> CommandRes
     let options = all.into_iter().map(|id| Options { id, ..options.clone() });
     let new = cores.insert(Cores::observed(options, seed, Recorder::default()));
     new.observer.take_report(&[]);
-    Ok(answer)
+    Ok(response)
 }
 
 /// Reads the Raft options that all nodes share.
@@ -224,7 +224,7 @@ fn options(fields: &mut Fields, default: Options) -> Result<Options, CommandErro
 }
 
 fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
-    let id = known_node(cores, fields)?;
+    let id = existing_node(cores, fields)?;
     let expected = "the term of each entry starting at index 1, such as [1,1,2]: positive, non-decreasing, at most \
      10,000 entries";
     let terms: Vec<u64> = fields.require("terms", expected, |value| {
@@ -236,7 +236,7 @@ fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
         number(value).map(Term).filter(|term| *term >= last.term)
     })?;
     let vote = fields.read("vote", "a node such as \"n1\"", node)?;
-    check_known(cores, vote.as_slice())?;
+    check_exist(cores, vote.as_slice())?;
     let commit = fields
         .read("commit", "a log index, or 0", |value| number(value).map(Index).filter(|index| *index <= last.index))?;
     let commands = fields.read("data", "a command for each of `terms`, as text or {\"b64\":\"…\"}", |value| {
@@ -254,8 +254,8 @@ fn log(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
 fn campaign(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let id = running_node(cores, fields)?;
     let raft = cores.raft(id);
-    if let Some(why) = raft.halted() {
-        return Err(CommandError::NodeHalted { id, why: why.to_owned() });
+    if let Some(reason) = raft.halted() {
+        return Err(CommandError::NodeHalted { id, reason: reason.to_owned() });
     }
     if raft.is_leader() {
         return Err(CommandError::AlreadyLeader(id));
@@ -291,7 +291,7 @@ fn propose(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
 fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let mut named = |field| {
         let nodes = fields.nodes(field)?.unwrap_or_default();
-        check_known(cores, &nodes).map(|()| nodes)
+        check_exist(cores, &nodes).map(|()| nodes)
     };
     let added = named("add")?;
     let promoted = named("promote")?;
@@ -310,7 +310,7 @@ fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandRe
 
 fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let to = fields.read("to", "a node such as \"n2\"", node)?;
-    check_known(cores, to.as_slice())?;
+    check_exist(cores, to.as_slice())?;
     let id = running_node(cores, fields)?;
     let ticket = cores.transfer(id, to);
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
@@ -321,8 +321,8 @@ fn transfer(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
 fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let to = fields.nodes("to")?;
     let from = fields.nodes("from")?;
-    check_known(cores, to.as_deref().unwrap_or_default())?;
-    check_known(cores, from.as_deref().unwrap_or_default())?;
+    check_exist(cores, to.as_deref().unwrap_or_default())?;
+    check_exist(cores, from.as_deref().unwrap_or_default())?;
     let kinds = fields.kinds("type")?;
     let ids = fields.read("id", "the id of a message such as \"n1/1/2\", or a list of ids", |value| {
         one_or_many(value, |value| value.as_str().map(str::to_owned))
@@ -365,7 +365,7 @@ fn deliver(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
 
 fn stabilize(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let ids = fields.nodes("nodes")?.unwrap_or_else(|| cores.ids());
-    check_known(cores, &ids)?;
+    check_exist(cores, &ids)?;
     if cores.stabilize_among(&ids) { Ok(Vec::new()) } else { Err(CommandError::NotStable(DELIVERIES_MAX)) }
 }
 

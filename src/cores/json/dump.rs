@@ -45,7 +45,7 @@ const MORE_FIELDS: [&str; 11] = [
 
 pub(super) fn dump(cores: &Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let ids = fields.nodes("node")?.unwrap_or_else(|| cores.ids());
-    super::commands::check_known(cores, &ids)?;
+    super::commands::check_exist(cores, &ids)?;
     let wanted =
         fields.read("fields", "a list of fields that `dump` can show, such as [\"id\",\"term\"]", |value| {
             one_or_many(value, |value| {
@@ -56,16 +56,16 @@ pub(super) fn dump(cores: &Cores<Recorder>, fields: &mut Fields) -> CommandResul
     let mut wanted = wanted.unwrap_or_else(|| DEFAULT_FIELDS.into_iter().chain(["wire"]).collect());
     let count = wanted.len();
     wanted.retain(|name| *name != "wire");
-    let mut answer: Vec<(&'static str, Json)> = Vec::new();
+    let mut response: Vec<(&'static str, Json)> = Vec::new();
     if !wanted.is_empty() {
         let nodes = ids.iter().map(|id| node(cores.node(*id), &wanted, &cores.observer));
-        answer.push(("nodes", Json::List(nodes.collect())));
+        response.push(("nodes", Json::List(nodes.collect())));
     }
     if wanted.len() < count {
         let messages = cores.wire.iter().map(|envelope| cores.observer.json(envelope));
-        answer.push(("wire", Json::List(messages.collect())));
+        response.push(("wire", Json::List(messages.collect())));
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn node(core: &Core, wanted: &[&'static str], recorder: &Recorder) -> Json {

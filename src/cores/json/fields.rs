@@ -30,7 +30,7 @@ impl Fields {
     }
 
     /// Returns the names of the fields that have not been read.
-    pub(super) fn unread(&self) -> Vec<String> {
+    pub(super) fn unused_names(&self) -> Vec<String> {
         self.fields.keys().cloned().collect()
     }
 

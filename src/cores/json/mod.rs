@@ -64,7 +64,7 @@ impl Interpreter {
         let command = &*name.insert(command.ok_or(CommandError::NoCommand)?);
         let mut json: Vec<(&'static str, Json)> = vec![("cmd", command.as_str().into())];
         json.extend(commands::run(&mut self.cores, command, &mut fields)?);
-        let ignored = fields.unread();
+        let ignored = fields.unused_names();
         if !ignored.is_empty() {
             json.push(("ignored", ignored.into()));
         }
@@ -104,8 +104,8 @@ enum CommandError {
     UnknownNode { id: NodeId, last: NodeId },
     #[error("{0} has crashed; restart it first")]
     NodeCrashed(NodeId),
-    #[error("{id} has halted: {why}; give it another log with `log`")]
-    NodeHalted { id: NodeId, why: String },
+    #[error("{id} has halted: {reason}; give it another log with `log`")]
+    NodeHalted { id: NodeId, reason: String },
     #[error("{0} is already the leader; let another node campaign, or crash it first")]
     AlreadyLeader(NodeId),
     #[error("{0} is not a voter; let a voter campaign, or make it one with `conf`")]

@@ -73,9 +73,9 @@ impl Recorder {
         message::cause(&send.cause, |from| epochs?.get(&from).copied())
     }
 
-    fn moved(&mut self, envelope: &Envelope, fate: &str, reason: Option<String>) {
+    fn record_delivery(&mut self, envelope: &Envelope, outcome: &str, reason: Option<String>) {
         let Json::Object(mut fields) = self.json(envelope) else { return };
-        fields.push(("fate", fate.into()));
+        fields.push(("fate", outcome.into()));
         fields.extend(reason.map(|reason| ("why", reason.into())));
         self.report.moved.push((envelope.message.kind(), Json::Object(fields)));
     }
@@ -85,7 +85,7 @@ impl Observer for Recorder {
     fn observe(&mut self, node: NodeId, activity: Activity<'_>, _nodes: &BTreeMap<NodeId, Core>) {
         match activity {
             Activity::Input(Input::Receive(envelope)) => {
-                self.moved(envelope, "delivered", None);
+                self.record_delivery(envelope, "delivered", None);
                 let newest = self.epochs.entry(node).or_default().entry(envelope.from).or_default();
                 *newest = envelope.epoch.max(*newest);
             }
@@ -95,7 +95,7 @@ impl Observer for Recorder {
                     LossReason::Cut => Some("the link is cut".to_owned()),
                     LossReason::ReceiverCrashed => Some(format!("{} has crashed", envelope.to)),
                 };
-                self.moved(envelope, "dropped", detail);
+                self.record_delivery(envelope, "dropped", detail);
             }
             Activity::Event(event) => {
                 if matches!(event.kind, EventKind::Started { .. }) {
@@ -107,7 +107,7 @@ impl Observer for Recorder {
                     ("what", event.kind.to_string().into()),
                 ]));
             }
-            Activity::Answer(ticket, outcome) => self.report.answers.push(answer(node, ticket, outcome)),
+            Activity::Answer(ticket, outcome) => self.report.answers.push(reply_json(node, ticket, outcome)),
             Activity::Sent(send) => {
                 let id = id(&send.envelope);
                 self.causes.insert(id, self.cause(send));
@@ -119,7 +119,7 @@ impl Observer for Recorder {
 }
 
 /// Converts the answer to a client request to JSON.
-fn answer(id: NodeId, ticket: Ticket, outcome: &Outcome) -> Json {
+fn reply_json(id: NodeId, ticket: Ticket, outcome: &Outcome) -> Json {
     let mut fields: Vec<(&'static str, Json)> = vec![("node", id.into()), ("ticket", ticket.0.into())];
     match outcome {
         Outcome::Appended(position) => fields.push(("appended", (*position).into())),

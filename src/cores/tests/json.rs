@@ -16,11 +16,11 @@ fn root(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
-fn answer(interpreter: &mut Interpreter, line: &str) -> Option<String> {
-    interpreter.run_line(line).map(|answer| {
-        let text = serde_json::to_string(&answer.json).unwrap();
+fn respond(interpreter: &mut Interpreter, line: &str) -> Option<String> {
+    interpreter.run_line(line).map(|response| {
+        let text = serde_json::to_string(&response.json).unwrap();
         let read: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(read.get("error").is_none(), answer.ok, "{text}");
+        assert_eq!(read.get("error").is_none(), response.ok, "{text}");
         text
     })
 }
@@ -48,17 +48,17 @@ fn compare(path: &Path, actual: &str) {
     );
 }
 
-fn session(name: &str) {
+fn check_session(name: &str) {
     let commands = fs::read_to_string(root("tests/golden/core").join(format!("{name}.jsonl"))).unwrap();
     let mut interpreter = Interpreter::default();
-    let mut answers = String::new();
+    let mut responses = String::new();
     for line in commands.lines() {
-        if let Some(answer) = answer(&mut interpreter, line) {
-            answers.push_str(&answer);
-            answers.push('\n');
+        if let Some(response) = respond(&mut interpreter, line) {
+            responses.push_str(&response);
+            responses.push('\n');
         }
     }
-    compare(&root("tests/golden/core").join(format!("{name}.answers.jsonl")), &answers);
+    compare(&root("tests/golden/core").join(format!("{name}.answers.jsonl")), &responses);
 }
 
 macro_rules! sessions {
@@ -66,7 +66,7 @@ macro_rules! sessions {
         $(
             #[test]
             fn $name() {
-                session(stringify!($name));
+                check_session(stringify!($name));
             }
         )*
 
@@ -111,8 +111,8 @@ fn harness_documentation_examples_match_actual_output() {
         }
         writeln!(actual, "{line}").unwrap();
         if let Some(command) = line.strip_prefix("> ").filter(|_| inside) {
-            let answer = answer(&mut interpreter, command).unwrap();
-            writeln!(actual, "{answer}").unwrap();
+            let response = respond(&mut interpreter, command).unwrap();
+            writeln!(actual, "{response}").unwrap();
             commands += 1;
         }
     }
@@ -148,10 +148,10 @@ fn json_interpreter_does_not_panic_on_corrupted_commands() {
         // Skip tick commands, which are tested elsewhere and would only slow this test down.
         let line = String::from_utf8_lossy(&bytes);
         if !line.contains("tick") {
-            answer(&mut interpreter, &line);
+            respond(&mut interpreter, &line);
         }
     }
-    assert!(answer(&mut interpreter, r#"{"cmd":"nodes","n":3}"#).is_some());
+    assert!(respond(&mut interpreter, r#"{"cmd":"nodes","n":3}"#).is_some());
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn election_timeouts_cover_configured_range() {
         let mut interpreter = Interpreter::default();
         let nodes = format!(r#"{{"cmd":"nodes","n":3,"election_timeout_ticks":[10,12],"seed":{seed}}}"#);
         interpreter.run_line(&nodes);
-        let dump = answer(&mut interpreter, r#"{"cmd":"dump"}"#).unwrap();
+        let dump = respond(&mut interpreter, r#"{"cmd":"dump"}"#).unwrap();
         let dump: Value = serde_json::from_str(&dump).unwrap();
         seen.extend(dump["nodes"].as_array().unwrap().iter().map(|node| node["election_timeout_ticks"].as_u64()));
     }
@@ -177,8 +177,8 @@ fn snapshot_command_fails_when_state_exceeds_size_limit() {
     for _ in 0..17 {
         interpreter.run_line(&command);
     }
-    let answer = answer(&mut interpreter, r#"{"cmd":"snapshot","node":"n1"}"#).unwrap();
-    assert!(answer.contains(r#""code":"snapshot_too_large""#), "{answer}");
+    let response = respond(&mut interpreter, r#"{"cmd":"snapshot","node":"n1"}"#).unwrap();
+    assert!(response.contains(r#""code":"snapshot_too_large""#), "{response}");
 }
 
 /// The documentation must list exactly the error codes that the `errors` golden session produces,
@@ -190,9 +190,9 @@ fn every_json_command_error_code_is_documented() {
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `"));
     let codes = rows.flat_map(|row| row.split(" |").next().unwrap_or_default().split(", "));
     let documented: BTreeSet<_> = codes.map(|code| code.trim_matches('`').to_owned()).collect();
-    let answers = fs::read_to_string(root("tests/golden/core/errors.answers.jsonl")).unwrap();
-    let answers = answers.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let mut seen: BTreeSet<_> = answers.filter_map(|answer| Some(answer["code"].as_str()?.to_owned())).collect();
+    let responses = fs::read_to_string(root("tests/golden/core/errors.answers.jsonl")).unwrap();
+    let responses = responses.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let mut seen: BTreeSet<_> = responses.filter_map(|response| Some(response["code"].as_str()?.to_owned())).collect();
     seen.extend(["snapshot_too_large", "not_stable"].map(str::to_owned));
     assert_eq!(documented, seen);
 }

@@ -20,7 +20,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::lexer::{ParseError, Word, print_word, words};
+use super::lexer::{ParseError, Word, print_word, split_words};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::command_set::redacted;
 use crate::util::codec;
@@ -155,7 +155,7 @@ fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, KvError> {
     }
 }
 
-fn check(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
+fn check_sizes(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
     if key.len() > KEY_MAX {
         return Err(KvError::LongKey(key.len()));
     }
@@ -173,9 +173,9 @@ impl KvCommand {
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let command: Self = decode(bytes)?;
         match &command {
-            Self::Set { key, value } => check(key, &[value])?,
-            Self::Cas { key, expected, new } => check(key, &[expected.as_deref().unwrap_or_default(), new])?,
-            Self::Delete { key } | Self::Incr { key, .. } => check(key, &[])?,
+            Self::Set { key, value } => check_sizes(key, &[value])?,
+            Self::Cas { key, expected, new } => check_sizes(key, &[expected.as_deref().unwrap_or_default(), new])?,
+            Self::Delete { key } | Self::Incr { key, .. } => check_sizes(key, &[])?,
         }
         Ok(command)
     }
@@ -188,7 +188,7 @@ impl KvCommand {
             Set(&'a [u8], &'a [u8]),
         }
         let Borrowed::Set(key, value) = decode(bytes).ok()?;
-        check(key, &[value]).is_ok().then_some((key, value))
+        check_sizes(key, &[value]).is_ok().then_some((key, value))
     }
 
     fn print(&self, cells: usize) -> String {
@@ -235,9 +235,9 @@ impl KvQuery {
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
         let query: Self = decode(bytes)?;
         match &query {
-            Self::Get { key } => check(key, &[])?,
+            Self::Get { key } => check_sizes(key, &[])?,
             Self::List { prefix, limit } => {
-                check(prefix, &[])?;
+                check_sizes(prefix, &[])?;
                 if !(1..=LIST_MAX).contains(limit) {
                     return Err(KvError::Limit(*limit));
                 }
@@ -288,10 +288,10 @@ impl KvReply {
             Self::Value(Some(value)) => print_word(value, cells),
             Self::Entries(entries, false) if entries.is_empty() => "(no entries)".to_owned(),
             Self::Entries(entries, truncated) => {
-                let one = |(key, value): &(Bytes, Bytes)| {
+                let format_entry = |(key, value): &(Bytes, Bytes)| {
                     format!("{} = {}", print_word(key, cells), print_word(value, cells))
                 };
-                let mut lines: Vec<String> = entries.iter().take(entries_max).map(one).collect();
+                let mut lines: Vec<String> = entries.iter().take(entries_max).map(format_entry).collect();
                 if *truncated || entries.len() > entries_max {
                     lines.push("(and more)".to_owned());
                 }
@@ -321,7 +321,7 @@ impl fmt::Display for KvReply {
     }
 }
 
-fn unreadable(what: &str, bytes: &[u8], error: &KvError) -> String {
+fn describe_undecodable(what: &str, bytes: &[u8], error: &KvError) -> String {
     format!("({} bytes, not a {what}: {error})", bytes.len())
 }
 
@@ -329,14 +329,14 @@ fn unreadable(what: &str, bytes: &[u8], error: &KvError) -> String {
 #[must_use]
 pub fn describe_command(bytes: &[u8]) -> String {
     let command = KvCommand::decode(bytes).map(|command| command.print(PREVIEW_CELLS));
-    command.unwrap_or_else(|error| unreadable("command", bytes, &error))
+    command.unwrap_or_else(|error| describe_undecodable("command", bytes, &error))
 }
 
 /// Formats a query as one terminal-safe line, truncating a long key with `…(+n)`.
 #[must_use]
 pub fn describe_query(bytes: &[u8]) -> String {
     let query = KvQuery::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
-    query.unwrap_or_else(|error| unreadable("query", bytes, &error))
+    query.unwrap_or_else(|error| describe_undecodable("query", bytes, &error))
 }
 
 /// Formats a reply as one terminal-safe line, truncating long values with `…(+n)` and long lists
@@ -344,7 +344,7 @@ pub fn describe_query(bytes: &[u8]) -> String {
 #[must_use]
 pub fn describe_reply(bytes: &[u8]) -> String {
     let reply = KvReply::decode(bytes).map(|reply| reply.print(PREVIEW_CELLS, PREVIEW_ENTRIES, ", "));
-    reply.unwrap_or_else(|error| unreadable("reply", bytes, &error))
+    reply.unwrap_or_else(|error| describe_undecodable("reply", bytes, &error))
 }
 
 /// The start of a truncation marker. It is followed by the number of omitted bytes and `)`.
@@ -401,12 +401,12 @@ fn split_first_word(line: &str) -> Option<((&str, usize), &str)> {
         line.find([' ', '…']).unwrap_or(line.len())
     };
     let (shown, rest) = line.split_at_checked(end)?;
-    let [parsed] = words(shown).ok()?.try_into().ok()?;
+    let [parsed] = split_words(shown).ok()?.try_into().ok()?;
     let Some(count) = rest.strip_prefix(TRUNCATION_PREFIX) else { return Some(((shown, parsed.bytes.len()), rest)) };
     let (count, _) = count.split_once(')')?;
-    let cut: usize = count.parse().ok()?;
+    let omitted: usize = count.parse().ok()?;
     let (whole, rest) = line.split_at_checked(end + TRUNCATION_PREFIX.len() + count.len() + 1)?;
-    Some(((whole, parsed.bytes.len().saturating_add(cut)), rest))
+    Some(((whole, parsed.bytes.len().saturating_add(omitted)), rest))
 }
 
 const COMMANDS: [&str; 4] = ["SET", "DELETE", "CAS", "INCR"];
@@ -461,12 +461,12 @@ impl<'a> ArgParser<'a> {
 
     fn key(&mut self, what: &'static str) -> Result<Bytes, ParseError> {
         let word = self.take(what)?;
-        check(&word.bytes, &[]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
+        check_sizes(&word.bytes, &[]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
         Ok(word.bytes.clone())
     }
 
     fn value(&self, word: &Word) -> Result<Bytes, ParseError> {
-        check(b"", &[&word.bytes]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
+        check_sizes(b"", &[&word.bytes]).map_err(|error| self.error_at(word, format_args!("is {error}")))?;
         Ok(word.bytes.clone())
     }
 
@@ -513,16 +513,16 @@ fn parse_keyword<'a>(
     let Some((first, _)) = words.split_first() else {
         return Err(ParseError { word: 1, message: format!("a {kind} is missing: use one of {all}") });
     };
-    if let Some(keyword) = keywords.iter().copied().find(|keyword| first.is(keyword)) {
+    if let Some(keyword) = keywords.iter().copied().find(|keyword| first.is_keyword(keyword)) {
         let mut rest = words.iter();
         rest.next();
         return Ok(ArgParser { keyword, usage: usage(keyword), rest, previous: None, position: 1 });
     }
-    if let Some(other) = others.iter().find(|other| first.is(other)) {
+    if let Some(other) = others.iter().find(|other| first.is_keyword(other)) {
         return Err(first.error(format_args!("is a {other_kind}, not a {kind} ({}): use one of {all}", usage(other))));
     }
     let known: Vec<&'static str> = keywords.iter().chain(others).copied().collect();
-    let equivalent = FOREIGN_KEYWORDS.iter().find(|(word, _)| first.is(word)).map(|(_, ours)| *ours);
+    let equivalent = FOREIGN_KEYWORDS.iter().find(|(word, _)| first.is_keyword(word)).map(|(_, ours)| *ours);
     let suggestion = equivalent.or_else(|| nearest(&String::from_utf8_lossy(&first.bytes), &known));
     let hint = suggestion.map_or_else(|| ": use".to_owned(), |suggestion| format!(": did you mean {suggestion}? Use"));
     Err(first.error(format_args!("is not a {kind}{hint} one of {all}")))
@@ -532,7 +532,7 @@ impl FromStr for KvCommand {
     type Err = ParseError;
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
-        let words = words(line)?;
+        let words = split_words(line)?;
         let mut args = parse_keyword(&words, ("command", &COMMANDS), ("query", &QUERIES))?;
         let key = args.key("a key")?;
         let command = match args.keyword {
@@ -543,7 +543,7 @@ impl FromStr for KvCommand {
             "DELETE" => Self::Delete { key },
             "CAS" => {
                 let word = args.take("an expected value or NONE")?;
-                let expected = if word.is("NONE") { None } else { Some(args.value(word)?) };
+                let expected = if word.is_keyword("NONE") { None } else { Some(args.value(word)?) };
                 let word = args.take("a new value")?;
                 Self::Cas { key, expected, new: args.value(word)? }
             }
@@ -562,7 +562,7 @@ impl FromStr for KvQuery {
     type Err = ParseError;
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
-        let words = words(line)?;
+        let words = split_words(line)?;
         let mut args = parse_keyword(&words, ("query", &QUERIES), ("command", &COMMANDS))?;
         if args.keyword == "GET" {
             let key = args.key("a key")?;

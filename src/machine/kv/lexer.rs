@@ -38,7 +38,7 @@ pub(super) struct Word {
 
 impl Word {
     /// Returns whether the word is unquoted and equals `keyword`, ignoring case.
-    pub(super) fn is(&self, keyword: &str) -> bool {
+    pub(super) fn is_keyword(&self, keyword: &str) -> bool {
         !self.quoted && self.bytes.eq_ignore_ascii_case(keyword.as_bytes())
     }
 
@@ -55,13 +55,13 @@ impl fmt::Display for Word {
 }
 
 /// Splits `line` into words.
-pub(super) fn words(line: &str) -> Result<Vec<Word>, ParseError> {
+pub(super) fn split_words(line: &str) -> Result<Vec<Word>, ParseError> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {
         let position = words.len() + 1;
         if matches!(first, '"' | '\'') {
-            let (bytes, after) = quoted(rest, first, position)?;
+            let (bytes, after) = parse_quoted(rest, first, position)?;
             words.push(Word { bytes: bytes.into(), quoted: true, position });
             rest = after;
         } else {
@@ -76,7 +76,7 @@ pub(super) fn words(line: &str) -> Result<Vec<Word>, ParseError> {
 }
 
 /// Parses the quoted word at the start of `text`. Returns its bytes and the remaining text.
-fn quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), ParseError> {
+fn parse_quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), ParseError> {
     let fail = |problem: String| {
         let shown = Untrusted::from(text).display_max(SHOWN_CELLS);
         ParseError { word: position, message: format!("word {position} `{shown}` {problem}") }
@@ -95,7 +95,7 @@ fn quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), P
             };
         }
         if c == '\\' {
-            escape(&mut chars, &mut bytes).map_err(fail)?;
+            parse_escape(&mut chars, &mut bytes).map_err(fail)?;
         } else {
             bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
         }
@@ -104,7 +104,7 @@ fn quoted(text: &str, quote: char, position: usize) -> Result<(Vec<u8>, &str), P
 }
 
 /// Parses the escape sequence after a backslash and appends its value to `bytes`.
-fn escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), String> {
+fn parse_escape(chars: &mut std::str::Chars<'_>, bytes: &mut Vec<u8>) -> Result<(), String> {
     let byte = match chars.next() {
         Some('n') => b'\n',
         Some('t') => b'\t',

@@ -4,7 +4,8 @@
 //! between neighbors. Clones share all pages, and a write copies only the page that it changes.
 //! Pairs are laid out as in a snapshot: key length (u32, little endian), key, value length, value.
 //!
-//! No page is empty. A key is stored in the page with the highest bound at or below that key.
+//! No page is empty. Pages are indexed by the lowest key that they may contain, so a key belongs to
+//! the last page that starts at or before it.
 
 use std::cmp::Ordering;
 use std::ops::{Bound, Range};
@@ -63,7 +64,7 @@ fn find<'a>(page: &'a [u8], key: &[u8]) -> Result<Pair<'a>, usize> {
     Err(page.len())
 }
 
-fn length(part: &[u8]) -> [u8; LENGTH_BYTES] {
+fn length_prefix(part: &[u8]) -> [u8; LENGTH_BYTES] {
     (part.len() as u32).to_le_bytes()
 }
 
@@ -72,8 +73,8 @@ fn concat(parts: &[&[u8]]) -> Page {
     let mut page: Page = std::iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
     let mut rest = Arc::make_mut(&mut page);
     for part in parts {
-        let (place, after) = rest.split_at_mut(part.len());
-        place.copy_from_slice(part);
+        let (target, after) = rest.split_at_mut(part.len());
+        target.copy_from_slice(part);
         rest = after;
     }
     page
@@ -100,7 +101,7 @@ impl Pages {
     pub(super) fn insert(&mut self, key: &[u8], value: &[u8], replaced: impl FnOnce(&[u8])) {
         let Some((bound, page)) = self.pages.get_prev_mut(key) else {
             self.len += 1;
-            return self.put(Arc::default(), concat(&[&length(key), key, &length(value), value]));
+            return self.put(Arc::default(), concat(&[&length_prefix(key), key, &length_prefix(value), value]));
         };
         let span = match find(page, key) {
             Ok(Pair { value: previous, span, .. }) => {
@@ -110,12 +111,13 @@ impl Pages {
                 }
                 span
             }
-            Err(at) => {
+            Err(offset) => {
                 self.len += 1;
-                at..at
+                offset..offset
             }
         };
-        *page = concat(&[&page[..span.start], &length(key), key, &length(value), value, &page[span.end..]]);
+        *page =
+            concat(&[&page[..span.start], &length_prefix(key), key, &length_prefix(value), value, &page[span.end..]]);
         if split_point(page).is_some() {
             let bound = Arc::clone(bound);
             let page = Arc::clone(page);
@@ -181,7 +183,7 @@ impl PagesBuilder {
         if self.pairs == PAGE_PAIRS || self.page.len() + 2 * LENGTH_BYTES + key.len() + value.len() > PAGE_BYTES {
             self.end_page();
         }
-        for part in [&length(key), key, &length(value), value] {
+        for part in [&length_prefix(key), key, &length_prefix(value), value] {
             self.page.extend_from_slice(part);
         }
         self.pairs += 1;
@@ -221,40 +223,40 @@ mod tests {
             steps in prop::collection::vec((0..10_u8, prop::collection::vec(0..5_u8, 0..4), any::<u8>()), 0..400),
             sizes in prop::sample::select(&[[0, 1, 2], [0, 300, 300], [8, 900, 5_000]][..]),
         ) {
-            let mut ours = Pages::default();
-            let mut tree = BTreeMap::<Vec<u8>, Vec<u8>>::new();
-            let mut frozen = (ours.clone(), tree.clone());
+            let mut pages = Pages::default();
+            let mut model = BTreeMap::<Vec<u8>, Vec<u8>>::new();
+            let mut frozen = (pages.clone(), model.clone());
             for (step, key, byte) in steps {
                 let value = vec![byte; sizes[usize::from(byte) % 3]];
                 let mut previous = None;
                 match step {
                     0..5 => {
-                        ours.insert(&key, &value, |value| previous = Some(value.to_vec()));
-                        prop_assert_eq!(previous, tree.insert(key.clone(), value));
+                        pages.insert(&key, &value, |value| previous = Some(value.to_vec()));
+                        prop_assert_eq!(previous, model.insert(key.clone(), value));
                     }
                     5..8 => {
-                        let was_there = ours.remove(&key, |value| previous = Some(value.to_vec()));
+                        let was_there = pages.remove(&key, |value| previous = Some(value.to_vec()));
                         prop_assert_eq!(was_there, previous.is_some());
-                        prop_assert_eq!(previous, tree.remove(&key));
+                        prop_assert_eq!(previous, model.remove(&key));
                     }
                     8 => {
                         prop_assert_eq!(all(&frozen.0, &[]), Vec::from_iter(frozen.1));
-                        frozen = (ours.clone(), tree.clone());
+                        frozen = (pages.clone(), model.clone());
                     }
                     _ => {
-                        let rest: Vec<_> = tree.clone().split_off(&key).into_iter().collect();
-                        prop_assert_eq!(all(&ours, &key), rest);
+                        let rest: Vec<_> = model.clone().split_off(&key).into_iter().collect();
+                        prop_assert_eq!(all(&pages, &key), rest);
                         let mut builder = PagesBuilder::default();
-                        for (key, value) in tree.iter().filter(|_| byte < 64) {
+                        for (key, value) in model.iter().filter(|_| byte < 64) {
                             builder.push(key, value);
                         }
-                        ours = if byte < 64 { builder.finish() } else { ours };
+                        pages = if byte < 64 { builder.finish() } else { pages };
                     }
                 }
-                prop_assert_eq!((ours.len(), ours.get(&key)), (tree.len(), tree.get(&key).map(Vec::as_slice)));
+                prop_assert_eq!((pages.len(), pages.get(&key)), (model.len(), model.get(&key).map(Vec::as_slice)));
             }
-            prop_assert_eq!(all(&ours, &[]), Vec::from_iter(tree));
-            prop_assert!(ours.into_bytes().all(|page| !page.is_empty() && split_point(&page).is_none()));
+            prop_assert_eq!(all(&pages, &[]), Vec::from_iter(model));
+            prop_assert!(pages.into_bytes().all(|page| !page.is_empty() && split_point(&page).is_none()));
         }
     }
 }

@@ -56,7 +56,7 @@ impl KvStore {
         match command {
             KvCommand::Set { key, value } => self.set(&key, &value),
             KvCommand::Delete { key } => {
-                let removed = |value: &[u8]| self.digest = self.digest.wrapping_sub(fingerprint(&key, value));
+                let removed = |value: &[u8]| self.digest = self.digest.wrapping_sub(entry_hash(&key, value));
                 KvReply::Deleted(self.entries.remove(&key, removed))
             }
             KvCommand::Cas { key, expected, new } => {
@@ -105,8 +105,8 @@ impl KvStore {
     }
 
     fn set(&mut self, key: &[u8], value: &[u8]) -> KvReply {
-        // This deliberate bug for mutation testing depends on a memory address, so that only some
-        // nodes drop writes.
+        // Mutation testing can enable a deliberate bug here that drops writes. The bug depends on
+        // the store's memory address, so only some nodes drop writes and the replicas diverge.
         if !(mutants::on("nondeterministic_apply") && std::ptr::from_ref(self).addr().is_multiple_of(48)) {
             self.put(key, value);
         }
@@ -114,8 +114,8 @@ impl KvStore {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.digest = self.digest.wrapping_add(fingerprint(key, value));
-        self.entries.insert(key, value, |previous| self.digest = self.digest.wrapping_sub(fingerprint(key, previous)));
+        self.digest = self.digest.wrapping_add(entry_hash(key, value));
+        self.entries.insert(key, value, |previous| self.digest = self.digest.wrapping_sub(entry_hash(key, previous)));
     }
 }
 
@@ -141,11 +141,11 @@ impl StateMachine for KvStore {
 
     fn snapshot(&self) -> Frozen {
         let Self { entries, digest } = self.clone();
-        Box::new(move |body| write(entries, digest, body))
+        Box::new(move |body| write_snapshot(entries, digest, body))
     }
 
     fn restore(&mut self, body: &mut dyn Read) -> io::Result<()> {
-        *self = read(body)?;
+        *self = read_snapshot(body)?;
         Ok(())
     }
 
@@ -168,11 +168,11 @@ impl StateMachine for KvStore {
 
 /// Hashes one entry for the digest. The key length is included so that (`ab`, `c`) and (`a`, `bc`)
 /// hash differently.
-fn fingerprint(key: &[u8], value: &[u8]) -> u128 {
+fn entry_hash(key: &[u8], value: &[u8]) -> u128 {
     codec::hash_of_parts(&[&(key.len() as u64).to_le_bytes(), key, value])
 }
 
-fn write(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
+fn write_snapshot(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
     body.write_all(&[FORMAT_VERSION])?;
     body.write_all(&(entries.len() as u64).to_le_bytes())?;
     entries.into_bytes().try_for_each(|pairs| body.write_all(&pairs))?;
@@ -180,55 +180,55 @@ fn write(entries: Pages, digest: u128, body: &mut dyn Write) -> io::Result<()> {
     body.flush()
 }
 
-fn read(body: &mut dyn Read) -> io::Result<KvStore> {
+fn read_snapshot(body: &mut dyn Read) -> io::Result<KvStore> {
     let mut body = BufReader::with_capacity(64 << 10, body);
-    let [version] = array(&mut body)?;
+    let [version] = read_array(&mut body)?;
     if version != FORMAT_VERSION {
-        return Err(damaged(format!(
+        return Err(invalid_data(format!(
             "the snapshot has format {version}, but this store reads format {FORMAT_VERSION}"
         )));
     }
     // The count may be corrupt, so don't preallocate memory based on it.
-    let count = u64::from_le_bytes(array(&mut body)?);
+    let count = u64::from_le_bytes(read_array(&mut body)?);
     let mut entries = PagesBuilder::default();
     let mut digest = 0_u128;
     let mut previous = Vec::new();
     let mut key = Vec::new();
     let mut value = Vec::new();
     for number in 0..count {
-        read_part(&mut body, "key", KEY_MAX, &mut key)?;
-        read_part(&mut body, "value", VALUE_MAX, &mut value)?;
+        read_length_prefixed(&mut body, "key", KEY_MAX, &mut key)?;
+        read_length_prefixed(&mut body, "value", VALUE_MAX, &mut value)?;
         if number > 0 && previous >= key {
-            return Err(damaged(format!("key {number} of the snapshot is duplicated or out of order")));
+            return Err(invalid_data(format!("key {number} of the snapshot is duplicated or out of order")));
         }
         entries.push(&key, &value);
-        digest = digest.wrapping_add(fingerprint(&key, &value));
+        digest = digest.wrapping_add(entry_hash(&key, &value));
         std::mem::swap(&mut previous, &mut key);
     }
-    if u128::from_le_bytes(array(&mut body)?) != digest {
-        return Err(damaged("the snapshot's entries do not match its fingerprint".to_owned()));
+    if u128::from_le_bytes(read_array(&mut body)?) != digest {
+        return Err(invalid_data("the snapshot's entries do not match its fingerprint".to_owned()));
     }
     if body.read(&mut [0])? != 0 {
-        return Err(damaged("the snapshot has extra bytes at its end".to_owned()));
+        return Err(invalid_data("the snapshot has extra bytes at its end".to_owned()));
     }
     Ok(KvStore { entries: entries.finish(), digest })
 }
 
-fn array<const N: usize>(body: &mut impl Read) -> io::Result<[u8; N]> {
+fn read_array<const N: usize>(body: &mut impl Read) -> io::Result<[u8; N]> {
     let mut array = [0; N];
     body.read_exact(&mut array)?;
     Ok(array)
 }
 
-fn read_part(body: &mut impl Read, what: &str, max: usize, part: &mut Vec<u8>) -> io::Result<()> {
-    let length = u32::from_le_bytes(array(body)?) as usize;
+fn read_length_prefixed(body: &mut impl Read, what: &str, max: usize, part: &mut Vec<u8>) -> io::Result<()> {
+    let length = u32::from_le_bytes(read_array(body)?) as usize;
     if length > max {
-        return Err(damaged(format!("a {what} of {length} bytes in the snapshot: at most {max} are allowed")));
+        return Err(invalid_data(format!("a {what} of {length} bytes in the snapshot: at most {max} are allowed")));
     }
     part.resize(length, 0);
     body.read_exact(part)
 }
 
-fn damaged(message: String) -> io::Error {
+fn invalid_data(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }

@@ -1,4 +1,4 @@
-//! Tests of client sessions with retried and reordered commands (thesis 6.3; T-73).
+//! Tests of client sessions with retried and reordered commands (thesis 6.3).
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::time::Duration;

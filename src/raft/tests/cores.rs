@@ -106,13 +106,13 @@ impl Cores {
         self.restart(id);
     }
 
-    /// Deletes a node's stored entries starting at `from`, and restarts the node. `known` says
+    /// Deletes a node's stored entries starting at `from`, and restarts the node. `is_detected` says
     /// whether the store detects the loss.
-    pub(crate) fn lose_from(&mut self, id: NodeId, from: Index, known: bool) {
+    pub(crate) fn lose_from(&mut self, id: NodeId, from: Index, is_detected: bool) {
         self.crash(id);
         let disk = &mut self.node_mut(id).disk;
         disk.synced.entries.retain(|entry| entry.index < from);
-        disk.lost |= known;
+        disk.lost |= is_detected;
         self.restart(id);
     }
 
@@ -186,7 +186,7 @@ impl Recorder {
         if self.recording && !self.hidden.contains(category) {
             let indent = if self.handling.is_some() { "  " } else { "" };
             self.lines.push(format!("{indent}{}", line()));
-            if TEE.get() {
+            if ECHO_TRANSCRIPT.get() {
                 eprintln!("{}", self.lines[self.lines.len() - 1]);
             }
         }
@@ -256,12 +256,12 @@ impl Observer for Recorder {
 }
 
 thread_local! {
-    static TEE: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+    static ECHO_TRANSCRIPT: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
 /// Also prints each transcript line as it is recorded, so that the transcript survives a panic.
-pub(crate) fn tee(on: bool) {
-    TEE.set(on);
+pub(crate) fn echo_transcript(on: bool) {
+    ECHO_TRANSCRIPT.set(on);
 }
 
 fn format_dropped(envelope: &Envelope) -> String {

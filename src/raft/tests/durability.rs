@@ -1,4 +1,5 @@
-//! Tests of durability and hard state: items T-01 to T-15 of `docs/internals/checklist.md`.
+//! Tests that terms, votes and entries are durable before a node relies on them, and of recovery
+//! from lost entries and stalled disks.
 
 use crate::raft::event::{EventKind, StepDownReason};
 use crate::raft::message::AppendOutcome;
@@ -9,7 +10,7 @@ use crate::raft::{
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{accepted, append, request_vote};
 
-fn three(terms: &[u64]) -> Cores {
+fn three_nodes(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -22,7 +23,7 @@ fn three(terms: &[u64]) -> Cores {
 
 #[test]
 fn t01_vote_is_durable_before_reply() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     assert!(cores.wire.is_empty(), "the vote of term 2 is not durable yet");
@@ -33,7 +34,7 @@ fn t01_vote_is_durable_before_reply() {
 
 #[test]
 fn t01_repeated_vote_reply_waits_for_sync() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     for _ in 0..2 {
         cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
@@ -43,7 +44,7 @@ fn t01_repeated_vote_reply_waits_for_sync() {
 
 #[test]
 fn t02_term_and_vote_share_one_write() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     let writes: Vec<_> = cores.node(n(1)).disk.queue.iter().map(|write| write.hard_state).collect();
@@ -55,7 +56,7 @@ fn t02_term_and_vote_share_one_write() {
 
 #[test]
 fn t03_candidate_syncs_own_vote_before_requesting_votes() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.campaign(n(1));
     assert!(cores.wire.is_empty(), "term 2 is not durable yet");
@@ -77,7 +78,7 @@ fn t03_single_voter_leads_after_vote_sync() {
 
 #[test]
 fn t04_vote_request_waits_for_log_sync() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     // The write with the entries is stuck, so no later write can complete.
@@ -92,7 +93,7 @@ fn t04_vote_request_waits_for_log_sync() {
 
 #[test]
 fn t05_entries_are_acknowledged_after_sync() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     assert!(cores.wire.is_empty());
@@ -105,7 +106,7 @@ fn t05_entries_are_acknowledged_after_sync() {
 
 #[test]
 fn t05_heartbeat_reply_reports_only_durable_entries() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 0));
@@ -114,7 +115,7 @@ fn t05_heartbeat_reply_reports_only_durable_entries() {
 
 #[test]
 fn t06_new_term_is_synced_before_entries_of_that_term() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
     let writes = &cores.node(n(1)).disk.queue;
@@ -127,7 +128,7 @@ fn t06_new_term_is_synced_before_entries_of_that_term() {
 
 #[test]
 fn t07_late_sync_does_not_make_replacement_entries_durable() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
     cores.inject_append(n(3), n(1), 2, append(&[1, 2, 2], 1, 3, 0));
@@ -144,7 +145,7 @@ fn t07_late_sync_does_not_make_replacement_entries_durable() {
 fn t07_rewritten_entries_need_their_own_sync() {
     // Entry A is overwritten by B, then by A again. Completing the first write of A must not mark
     // the second copy of A as durable.
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 2, append(&[1, 2], 1, 2, 0));
     cores.inject_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
@@ -160,7 +161,7 @@ fn t07_rewritten_entries_need_their_own_sync() {
 
 #[test]
 fn t08_sync_completions_may_arrive_out_of_order() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     for last in 2..=4 {
         cores.inject_append(n(2), n(1), 1, append(&[1; 4], last - 1, last, 0));
@@ -239,7 +240,7 @@ fn t10_restarted_leader_never_reuses_position_of_unsynced_entry() {
 fn t11_failed_sync_withholds_messages_that_depend_on_it() {
     // After a failed sync, the store is poisoned and the node halts. The core only has to hold back
     // everything that depends on the write.
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     cores.inject_append(n(3), n(1), 3, append(&[1, 3], 1, 2, 0));
@@ -254,7 +255,7 @@ fn t11_failed_sync_withholds_messages_that_depend_on_it() {
 
 #[test]
 fn t12_new_leader_does_not_commit_unsynced_no_op() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.hold_disk(n(1));
@@ -330,8 +331,8 @@ fn t13_quarantined_node_neither_votes_nor_campaigns() {
     assert!(!cores.granted(n(2), n(3)));
 }
 
-/// A quarantined node that knows where its log ended grants exactly the votes that it would have
-/// granted with its complete log.
+/// A node that lost entries may still vote if it knows where its log used to end. It must vote as
+/// it would have with the complete log.
 #[test]
 fn t13_quarantined_node_votes_as_if_log_were_complete() {
     for ((index, term), grants) in [((4, 2), true), ((1, 3), true), ((3, 2), false), ((9, 1), false)] {

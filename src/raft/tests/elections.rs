@@ -1,5 +1,4 @@
-//! Tests of elections, PreVote, CheckQuorum and timers: items T-16 to T-32 of
-//! `docs/internals/checklist.md`.
+//! Tests of elections, PreVote, CheckQuorum and election timers.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +11,7 @@ use crate::raft::{
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{append, pre_vote, request_vote, snapshot, snapshot_chunk, vote};
 
-fn led() -> Cores {
+fn cluster_with_leader() -> Cores {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores
@@ -95,7 +94,7 @@ fn t18_pre_vote_reply_uses_requested_term_only_when_granted() {
 
 #[test]
 fn t19_starting_pre_vote_forgets_leader_and_earlier_votes() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.isolate(n(2));
     cores.campaign(n(2));
     let status = cores.status(n(2));
@@ -111,7 +110,7 @@ fn t19_starting_pre_vote_forgets_leader_and_earlier_votes() {
 fn t19_pre_candidates_do_not_block_each_other() {
     // A pre-candidate that still trusted the dead leader would refuse every other candidate forever
     // (etcd#8334).
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.run(20);
     cores.crash(n(1));
     cores.run(80);
@@ -136,7 +135,7 @@ fn t19_leader_ignores_late_pre_vote_replies() {
 fn t19_follower_grants_pre_vote_to_own_leader() {
     // The leader restarts and campaigns again. Leader stickiness must not make its followers refuse
     // the very node that they follow.
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.run(10);
     cores.crash(n(1));
     cores.restart(n(1));
@@ -146,7 +145,7 @@ fn t19_follower_grants_pre_vote_to_own_leader() {
 
 #[test]
 fn t20_stale_leader_learns_newer_term() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     // n3 reached a higher term behind a one-way link, and rejects its leader.
     cores.set_term(n(3), Term(6));
     cores.tick(n(1), 5);
@@ -162,7 +161,7 @@ fn t20_stale_leader_learns_newer_term() {
 
 #[test]
 fn t20_reply_to_stale_install_snapshot_carries_newer_term() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.set_term(n(3), Term(6));
     cores.wire.clear();
     let snapshot = snapshot(&[1], 3);
@@ -210,7 +209,7 @@ fn t22_node_reaching_both_partition_sides_becomes_leader() {
 
 #[test]
 fn t22_leader_that_cannot_receive_messages_steps_down() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.cuts.extend([(n(2), n(1)), (n(3), n(1))]);
     cores.run(100);
     assert!(!cores.raft(n(1)).is_leader());
@@ -219,7 +218,7 @@ fn t22_leader_that_cannot_receive_messages_steps_down() {
 
 #[test]
 fn t22_follower_that_cannot_receive_does_not_disrupt_leader() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.cuts.insert((n(1), n(3)));
     cores.run(300);
     assert!(cores.raft(n(1)).is_leader());
@@ -228,7 +227,7 @@ fn t22_follower_that_cannot_receive_does_not_disrupt_leader() {
 
 #[test]
 fn t23_leader_without_quorum_stops_sending() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     let read = cores.read(n(1));
     cores.wire.clear();
     cores.isolate(n(1));
@@ -387,7 +386,7 @@ fn t28_no_campaign_during_snapshot_install() {
 
 #[test]
 fn t30_rejoining_node_does_not_depose_leader() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.isolate(n(3));
     cores.run(200);
     cores.heal();
@@ -422,7 +421,7 @@ fn t31_election_timeouts_vary_but_are_reproducible_from_seed() {
 
 #[test]
 fn t31_cluster_survives_a_clock_jump() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.tick(n(2), 100_000);
     cores.stabilize();
     cores.run(100);

@@ -10,7 +10,7 @@ use crate::raft::{
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{append, snapshot, with_entries};
 
-fn three(terms: &[u64]) -> Cores {
+fn three_nodes(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -28,7 +28,7 @@ fn follower_with_diverged_state_halts() {
     let sent = Some((Index(2), Digest(7)));
     // The leader's digest arrives either before or after the follower applies the entry.
     for later in [false, true] {
-        let mut cores = three(&[]);
+        let mut cores = three_nodes(&[]);
         cores.observer.checker.violations_are_expected = true;
         if later {
             cores.inject_append(n(2), n(1), 1, append(&[1; 3], 0, 3, 3));
@@ -79,7 +79,7 @@ fn only_the_node_with_diverged_state_machine_halts() {
 
 #[test]
 fn follower_with_matching_state_keeps_running() {
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     let (meta, _) = snapshot(&[1; 2], 3);
     let sent = AppendEntries { applied: Some((Index(2), meta.digest)), ..append(&[1; 3], 0, 3, 3) };
     cores.inject_append(n(2), n(1), 1, sent.clone());
@@ -91,7 +91,7 @@ fn follower_with_matching_state_keeps_running() {
 #[test]
 fn restart_discards_log_that_lacks_snapshots_last_entry() {
     let (meta, _) = snapshot(&[1, 1, 2], 3);
-    let cores = three(&[1, 1]);
+    let cores = three_nodes(&[1, 1]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
     recovered.hard_state.current_term = meta.last.term;
     recovered.snapshot = Some(meta.clone());
@@ -122,7 +122,7 @@ fn uncorrupted_node_halts_on_log_matching_violation() {
         ..theirs.clone()
     };
     for sent in [theirs, after] {
-        let mut cores = three(&[1; 2]);
+        let mut cores = three_nodes(&[1; 2]);
         cores.observer.checker.violations_are_expected = true;
         cores.inject_append(n(2), n(1), 1, sent);
         let halted = cores.status(n(1)).halted.unwrap_or_default();
@@ -134,7 +134,7 @@ fn uncorrupted_node_halts_on_log_matching_violation() {
 /// nothing and asks for the entries again.
 #[test]
 fn node_with_corrupt_in_memory_entry_acknowledges_nothing() {
-    let mut cores = three(&[1; 3]);
+    let mut cores = three_nodes(&[1; 3]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
     recovered.entries[1].chain.0 ^= 1;
     let node = cores.node_mut(n(1));
@@ -192,7 +192,7 @@ fn leader_ignores_reply_to_heartbeat_round_it_never_sent() {
 
 #[test]
 fn read_is_aborted_when_queue_is_full() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     let mut raft = cores.node_mut(n(1)).raft.take().unwrap();
     for ticket in 1..=65_537 {
         raft.step(0, Input::Read(Ticket(ticket)));
@@ -228,7 +228,7 @@ fn follower_with_diverged_state_does_not_become_leader() {
 /// read in the new term.
 #[test]
 fn reply_to_stale_leader_does_not_echo_heartbeat_round() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.set_term(n(1), Term(2));
     cores.inject_append(n(2), n(1), 1, AppendEntries { round: 7, ..append(&[1], 1, 1, 0) });
     let rounds = cores.take_where(|_| true).into_iter().filter_map(|envelope| match envelope.message {

@@ -1,5 +1,4 @@
-//! Tests of lease reads (thesis 6.4.1) and suspended nodes: items T-51 and F21 of
-//! `docs/internals/checklist.md`.
+//! Tests of lease reads (thesis 6.4.1) and of nodes whose process was suspended.
 
 use crate::raft::event::{EventKind, VoteRefusal};
 use crate::raft::{Index, Input, Outcome, TICK_US, Ticket, Ticks};
@@ -10,7 +9,7 @@ use crate::support::mutants;
 const ELECTION_TIMEOUT: Ticks = 15;
 
 /// Returns a three-node cluster in which n1 leads and holds a fresh lease.
-fn led() -> Cores {
+fn cluster_with_leader() -> Cores {
     mutants::activate_from_env();
     let mut cores = Cores::with(3, |options| options.leases = true);
     cores.elect(n(1));
@@ -20,7 +19,7 @@ fn led() -> Cores {
 }
 
 /// Submits a lease read to n1 and returns the immediate outcome, without delivering any messages.
-fn read_alone(cores: &mut Cores) -> Option<Outcome> {
+fn lease_read(cores: &mut Cores) -> Option<Outcome> {
     let ticket = Ticket(900);
     cores.step(n(1), Input::LeaseRead(ticket));
     cores.answer(n(1), ticket).cloned()
@@ -28,9 +27,9 @@ fn read_alone(cores: &mut Cores) -> Option<Outcome> {
 
 #[test]
 fn t51_leader_serves_reads_until_lease_expires() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.isolate(n(1));
-    assert_eq!(read_alone(&mut cores), Some(Outcome::ReadReady(Index(2))));
+    assert_eq!(lease_read(&mut cores), Some(Outcome::ReadReady(Index(2))));
     // The lease lasts 4/5 × (election timeout − 1 tick).
     let until_us = cores.raft(n(1)).lease_until_us().unwrap();
     let left = until_us - cores.node(n(1)).clock_us;
@@ -48,16 +47,16 @@ fn t51_leader_serves_reads_until_lease_expires() {
 
 #[test]
 fn t51_suspended_leader_loses_its_lease() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.isolate(n(1));
     // Advance the clock without a tick, so that the read is the first input with the new time.
     cores.node_mut(n(1)).clock_us += 1_000_000;
-    assert_eq!(read_alone(&mut cores), None);
+    assert_eq!(lease_read(&mut cores), None);
 }
 
 #[test]
 fn t51_lease_starts_when_heartbeat_is_sent() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     let before = cores.raft(n(1)).lease_until_us();
     cores.tick(n(1), 5);
     let sent_us = cores.node(n(1)).clock_us;
@@ -70,7 +69,7 @@ fn t51_lease_starts_when_heartbeat_is_sent() {
 
 #[test]
 fn t51_leadership_transfer_voids_lease() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.cuts.insert((n(1), n(2)));
     cores.transfer(n(1), Some(n(2)));
     cores.tick(n(1), 1);
@@ -85,7 +84,7 @@ fn t51_leadership_transfer_voids_lease() {
 
 #[test]
 fn t51_restarted_voter_honors_earlier_lease() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     cores.isolate(n(1));
     cores.crash(n(2));
     cores.restart(n(2));
@@ -103,7 +102,7 @@ fn t51_restarted_voter_honors_earlier_lease() {
 
 #[test]
 fn t51_overdue_ticks_do_not_make_follower_break_leader_lease() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     // n2 was paused. On resuming, it handles a new heartbeat before its overdue tick.
     cores.node_mut(n(2)).clock_us += 5 * TICK_US;
     cores.tick(n(1), 5);
@@ -119,7 +118,7 @@ fn t51_overdue_ticks_do_not_make_follower_break_leader_lease() {
 
 #[test]
 fn f21_resumed_follower_does_not_campaign_immediately() {
-    let mut cores = led();
+    let mut cores = cluster_with_leader();
     let before = cores.node(n(2)).events.len();
     cores.node_mut(n(2)).clock_us += 60_000_000;
     cores.tick(n(2), 1);

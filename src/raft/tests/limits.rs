@@ -8,7 +8,10 @@ use crate::raft::tests::cores::{Cores, n};
 
 #[test]
 fn stuck_follower_cannot_postpone_snapshot_past_byte_limit() {
-    let mut cores = Cores::with(3, |options| (options.snapshot_bytes, options.keep_entries) = (10_000, 0));
+    let mut cores = Cores::with(3, |options| {
+        options.snapshot_bytes = 10_000;
+        options.keep_entries = 0;
+    });
     let write = |cores: &mut Cores, count: usize| {
         for _ in 0..count {
             cores.propose(n(1), [b'x'; 1_000]);

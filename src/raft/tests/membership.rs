@@ -1,5 +1,4 @@
-//! Tests of membership changes: items T-53 to T-61 of `docs/internals/checklist.md`, and the
-//! membership cases of T-14, T-24, T-29, T-30 and T-67.
+//! Tests of membership changes: learners, joint consensus and removed nodes.
 
 use crate::raft::event::{EventKind, StepDownReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, Message, NodeId, Options, Outcome, Role, Ticket};
@@ -22,7 +21,7 @@ fn ids(ids: impl IntoIterator<Item = u64>) -> Vec<NodeId> {
     ids.into_iter().map(NodeId).collect()
 }
 
-fn led(count: u64) -> Cores {
+fn cluster_with_leader(count: u64) -> Cores {
     let mut cores = Cores::new(count);
     cores.elect(n(1));
     cores
@@ -50,9 +49,9 @@ fn voters(cores: &Cores, id: u64) -> Vec<NodeId> {
 
 #[test]
 fn learner_replicates_but_does_not_count() {
-    let mut cores = led(2);
+    let mut cores = cluster_with_leader(2);
     add_learner(&mut cores, 3);
-    // T-24, T-59: the learner cannot stand in for one of the two voters.
+    // With one of the two voters isolated, the learner must not complete a majority.
     cores.isolate(n(2));
     let ticket = cores.propose(n(1), "a");
     cores.run(5);
@@ -60,13 +59,13 @@ fn learner_replicates_but_does_not_count() {
     assert_eq!(cores.status(n(3)).last, cores.status(n(1)).last, "the learner should still receive the entry");
     cores.run(60);
     assert_eq!(cores.leader(), None, "a learner should not count towards CheckQuorum");
-    // T-29: a learner never campaigns.
+    // A learner never campaigns.
     assert!(!cores.node(n(3)).events.iter().any(|event| matches!(event, EventKind::BecamePreCandidate { .. })));
 }
 
 #[test]
 fn voters_change_through_joint_configuration() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     let ticket = cores.change_members(n(1), [promote(4), remove(3)]);
     cores.run(20);
@@ -100,7 +99,7 @@ fn t53_new_leader_refuses_membership_changes_before_first_commit() {
 
 #[test]
 fn t54_membership_change_is_refused_while_another_is_uncommitted() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.isolate(n(1));
     let first = cores.change_members(n(1), [add(4)]);
     assert_eq!(refusal(&cores, first), None);
@@ -115,7 +114,7 @@ fn t54_membership_change_is_refused_while_another_is_uncommitted() {
 
 #[test]
 fn t55_joint_configuration_needs_both_majorities() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     for id in [4, 5, 6] {
         add_learner(&mut cores, id);
     }
@@ -139,7 +138,7 @@ fn t55_joint_configuration_needs_both_majorities() {
 
 #[test]
 fn t55_next_leader_leaves_joint_configuration() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.change_members(n(1), [promote(4), remove(1)]);
     // Deliver a heartbeat, its reply and the entry. The followers then have the joint
@@ -150,8 +149,8 @@ fn t55_next_leader_leaves_joint_configuration() {
     assert!(cores.status(n(2)).configuration.is_joint());
     cores.crash(n(1));
     cores.drop_where(|_| true);
-    // T-61: the next leader needs both majorities, since it does not know that the joint
-    // configuration is committed.
+    // The next leader needs both majorities, since it does not know that the joint configuration is
+    // committed.
     cores.run(80);
     let leader = cores.leader().unwrap();
     let configuration = cores.status(leader).configuration;
@@ -160,7 +159,7 @@ fn t55_next_leader_leaves_joint_configuration() {
 
 #[test]
 fn t56_truncation_restores_previous_configuration() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.isolate(n(1));
     cores.change_members(n(1), [remove(2)]);
     assert!(cores.status(n(1)).configuration.is_joint());
@@ -174,7 +173,7 @@ fn t56_truncation_restores_previous_configuration() {
 
 #[test]
 fn t56_snapshot_stores_configuration_as_of_its_last_entry() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(1));
     let applied = cores.status(n(1)).applied;
@@ -189,7 +188,7 @@ fn t56_snapshot_stores_configuration_as_of_its_last_entry() {
 
 #[test]
 fn t57_new_node_learns_members_from_snapshot() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.change_members(n(1), [remove(3)]);
     cores.run(10);
@@ -208,7 +207,7 @@ fn t57_new_node_learns_members_from_snapshot() {
 
 #[test]
 fn t58_leader_removing_itself_leads_until_removal_commits() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     let ticket = cores.change_members(n(1), [remove(1)]);
     assert!(cores.raft(n(1)).is_leader(), "the removal is not committed yet");
     cores.stabilize();
@@ -232,7 +231,7 @@ fn t58_leader_removing_itself_leads_until_removal_commits() {
 
 #[test]
 fn t59_promotion_waits_for_learner_catch_up() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.cuts.insert((n(1), n(4)));
     cores.propose(n(1), "a");
@@ -251,7 +250,7 @@ fn t59_promotion_waits_for_learner_catch_up() {
 
 #[test]
 fn t59_crashed_learner_does_not_block_membership_changes() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.crash(n(4));
     let ticket = cores.change_members(n(1), [promote(4)]);
@@ -264,7 +263,7 @@ fn t59_crashed_learner_does_not_block_membership_changes() {
 
 #[test]
 fn t60_removing_crashed_voter_shrinks_quorum() {
-    let mut cores = led(4);
+    let mut cores = cluster_with_leader(4);
     cores.crash(n(4));
     cores.change_members(n(1), [remove(4)]);
     cores.run(5);
@@ -280,7 +279,7 @@ fn t60_removing_crashed_voter_shrinks_quorum() {
 
 #[test]
 fn t14_node_ids_are_never_reused() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     let ticket = cores.change_members(n(1), [add(3)]);
     assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::UsedId { next: n(4) }));
     cores.change_members(n(1), [remove(3)]);
@@ -291,7 +290,7 @@ fn t14_node_ids_are_never_reused() {
 
 #[test]
 fn t29_node_votes_for_candidate_missing_from_its_configuration() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(3));
     cores.change_members(n(1), [promote(4), remove(1)]);
@@ -307,7 +306,7 @@ fn t29_node_votes_for_candidate_missing_from_its_configuration() {
 
 #[test]
 fn t30_removed_node_is_notified_and_stays_quiet() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);
     cores.run(80);
@@ -328,7 +327,7 @@ fn t30_removed_node_is_notified_and_stays_quiet() {
 /// message from the leader.
 #[test]
 fn late_reply_from_removed_node_is_ignored() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);
     cores.run(80);
@@ -340,7 +339,7 @@ fn late_reply_from_removed_node_is_ignored() {
 
 #[test]
 fn removed_node_rediscovers_its_removal_after_restart() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.change_members(n(1), [remove(3)]);
     cores.stabilize();
     cores.run(1);
@@ -353,7 +352,7 @@ fn removed_node_rediscovers_its_removal_after_restart() {
 
 #[test]
 fn change_based_on_stale_configuration_is_refused() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     let decided_on = cores.status(n(1)).configuration.index();
     cores.change_members(n(1), [add(4)]);
     cores.run(3);
@@ -381,7 +380,7 @@ fn invalid_membership_changes_are_refused_with_reason() {
 /// Starts promoting n4, which replies to heartbeats but whose disk is stalled. Returns the cluster
 /// and the promotion's ticket.
 fn stalled_promotion() -> (Cores, Ticket) {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.hold_disk(n(4));
     cores.propose(n(1), "a");
@@ -409,7 +408,7 @@ fn removing_a_learner_cancels_its_promotion() {
 
 #[test]
 fn removed_leader_transfers_leadership_despite_continuous_proposals() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.change_members(n(1), [remove(1)]);
     // No ticks pass, and the followers are always one command behind.
     for _ in 0..20 {
@@ -425,7 +424,7 @@ fn removed_leader_transfers_leadership_despite_continuous_proposals() {
 
 #[test]
 fn learner_removed_while_offline_discovers_its_removal() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.crash(n(4));
     cores.change_members(n(1), [remove(4)]);
@@ -438,7 +437,7 @@ fn learner_removed_while_offline_discovers_its_removal() {
 
 #[test]
 fn quarantined_node_removed_while_offline_discovers_its_removal() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.crash(n(3));
     cores.change_members(n(1), [remove(3)]);
     cores.run(100);
@@ -450,7 +449,7 @@ fn quarantined_node_removed_while_offline_discovers_its_removal() {
 
 #[test]
 fn leader_keeps_replicating_to_just_removed_node() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.run(100);
     cores.change_members(n(1), [remove(3)]);
     cores.stabilize();

@@ -10,7 +10,7 @@ use crate::raft::tests::messages::{accepted, append, request_vote, vote};
 
 /// Creates a leaderless cluster with the given logs. PreVote and CheckQuorum are disabled, as in
 /// the paper.
-fn logs(logs: &[&[u64]]) -> Cores {
+fn cluster_with_logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -40,7 +40,7 @@ fn new_node_has_term_zero_no_vote_and_empty_log() {
 /// "Persistent state on all servers (updated on stable storage before responding to RPCs)."
 #[test]
 fn persistent_state_survives_crash() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.inject(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
     assert_eq!(hard_state_of(&cores, 1), HardState { current_term: Term(5), voted_for: Some(n(2)) });
     cores.inject_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
@@ -55,7 +55,7 @@ fn persistent_state_survives_crash() {
 /// the sync.
 #[test]
 fn replies_wait_for_disk_sync() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
     assert!(cores.take_sent(n(1), n(2)).is_empty());
@@ -71,7 +71,7 @@ fn replies_wait_for_disk_sync() {
 /// increases monotonically)".
 #[test]
 fn commit_and_applied_indexes_never_decrease() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     assert_eq!((cores.status(n(1)).commit, cores.status(n(1)).applied), (Index(0), Index(0)));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
     assert_eq!((cores.status(n(1)).commit, cores.status(n(1)).applied), (Index(3), Index(3)));
@@ -83,7 +83,7 @@ fn commit_and_applied_indexes_never_decrease() {
 /// …)".
 #[test]
 fn new_leader_initializes_next_and_match_index() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -97,7 +97,7 @@ fn new_leader_initializes_next_and_match_index() {
 /// "1. Reply false if term < currentTerm (§5.1)."
 #[test]
 fn append_entries_with_stale_term_is_rejected() {
-    let mut cores = logs(&[&[1, 3], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 3], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 2, append(&[1, 2], 1, 2, 2));
     let reply = cores.take_one_sent(n(1), n(2));
     assert_eq!(reply.term, Term(3));
@@ -111,16 +111,16 @@ fn append_entries_with_stale_term_is_rejected() {
 #[test]
 fn append_entries_without_matching_prev_is_rejected() {
     for theirs in [&[1_u64, 1, 1][..], &[1, 2, 2]] {
-        let mut cores = logs(&[&[1, 1], &[1], &[1]]);
+        let mut cores = cluster_with_logs(&[&[1, 1], &[1], &[1]]);
         cores.inject_append(n(2), n(1), 2, append(theirs, 2, 3, 0));
-        let missing = theirs[1] == 1;
+        let prev_matches = theirs[1] == 1;
         match cores.outcome(n(1), n(2)) {
-            AppendOutcome::Accepted { .. } => assert!(missing, "prev 2@2 is not there"),
-            AppendOutcome::Rejected { prev, .. } => assert!(!missing && prev == Index(2)),
+            AppendOutcome::Accepted { .. } => assert!(prev_matches, "prev 2@2 is not there"),
+            AppendOutcome::Rejected { prev, .. } => assert!(!prev_matches && prev == Index(2)),
             other => panic!("{other:?}"),
         }
     }
-    let mut cores = logs(&[&[1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 3, 4, 0));
     let hint = LogPosition::new(2, 1);
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Rejected { prev: Index(3), hint });
@@ -130,7 +130,7 @@ fn append_entries_without_matching_prev_is_rejected() {
 /// existing entry and all that follow it (§5.3)."
 #[test]
 fn conflicting_suffix_is_truncated() {
-    let mut cores = logs(&[&[1, 1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1, 1], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 2, append(&[1, 1, 2], 1, 3, 0));
     assert_eq!(cores.terms(n(1)), [1, 1, 2]);
     assert_eq!(cores.node(n(1)).disk.synced.last(), LogPosition::new(3, 2), "the disk should be truncated too");
@@ -139,7 +139,7 @@ fn conflicting_suffix_is_truncated() {
 /// "4. Append any new entries not already in the log."
 #[test]
 fn append_entries_skips_entries_already_in_log() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1, 1], 1, 5, 0));
     assert_eq!(cores.terms(n(1)), [1; 5]);
     let appended = EventKind::Appended { first: LogPosition::new(4, 1), last: LogPosition::new(5, 1) };
@@ -151,7 +151,7 @@ fn append_entries_skips_entries_already_in_log() {
 #[test]
 fn follower_commit_is_capped_at_last_new_entry() {
     for (leader_commit, last, commit) in [(1, 3, 1), (3, 3, 3), (9, 3, 3), (9, 2, 2)] {
-        let mut cores = logs(&[&[1, 1, 1, 1], &[1], &[1]]);
+        let mut cores = cluster_with_logs(&[&[1, 1, 1, 1], &[1], &[1]]);
         cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 1, last, leader_commit));
         assert_eq!(cores.status(n(1)).commit, Index(commit), "leader {leader_commit}, last {last}");
     }
@@ -162,7 +162,7 @@ fn follower_commit_is_capped_at_last_new_entry() {
 /// "1. Reply false if term < currentTerm (§5.1)."
 #[test]
 fn vote_request_with_stale_term_is_rejected() {
-    let mut cores = logs(&[&[1, 3], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 3], &[1], &[1]]);
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(9, 2)));
     let reply = cores.take_one_sent(n(1), n(2));
     assert_eq!((reply.term, reply.message), (Term(3), vote(false)));
@@ -172,7 +172,7 @@ fn vote_request_with_stale_term_is_rejected() {
 /// receiver's log, grant vote (§5.2, §5.4)."
 #[test]
 fn vote_is_granted_to_one_candidate_per_term() {
-    let mut cores = logs(&[&[1, 2], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2], &[1], &[1]]);
     cores.inject(n(2), n(1), 3, request_vote(LogPosition::new(2, 2)));
     assert!(cores.granted(n(1), n(2)));
     cores.inject(n(3), n(1), 3, request_vote(LogPosition::new(9, 2)));
@@ -185,7 +185,7 @@ fn vote_is_granted_to_one_candidate_per_term() {
 /// A vote is granted only if "candidate's log is at least as up-to-date as receiver's log".
 #[test]
 fn vote_is_refused_for_outdated_log() {
-    let mut cores = logs(&[&[1, 2], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2], &[1], &[1]]);
     cores.inject(n(2), n(1), 3, request_vote(LogPosition::new(1, 2)));
     assert!(!cores.granted(n(1), n(2)));
     assert_eq!(hard_state_of(&cores, 1), HardState { current_term: Term(3), voted_for: None });
@@ -197,7 +197,7 @@ fn vote_is_refused_for_outdated_log() {
 /// (§5.3)."
 #[test]
 fn committed_entries_are_applied_in_order() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 0, 3, 3));
     let values: Vec<_> = cores.node(n(1)).machine.commands.iter().map(|(_, command)| command.to_vec()).collect();
     assert_eq!(values, [b"1@1", b"2@1", b"3@1"]);
@@ -221,7 +221,7 @@ fn higher_term_converts_node_to_follower() {
                 // `t17_late_vote_refusal_does_not_depose_leader`).
                 continue;
             }
-            let mut cores = logs(&[&[1], &[1], &[1]]);
+            let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
             cores.campaign(n(1));
             if lead {
                 cores.stabilize();
@@ -239,7 +239,7 @@ fn higher_term_converts_node_to_follower() {
 /// "followers are passive").
 #[test]
 fn follower_only_responds_to_requests() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.tick(n(1), 14);
     assert!(cores.wire.is_empty());
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
@@ -252,7 +252,7 @@ fn follower_only_responds_to_requests() {
 /// vote to candidate: convert to candidate."
 #[test]
 fn follower_becomes_candidate_after_timeout() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.tick(n(1), 30);
     assert_eq!(cores.status(n(1)).role, Role::Candidate);
 }
@@ -261,7 +261,7 @@ fn follower_becomes_candidate_after_timeout() {
 /// vote".
 #[test]
 fn append_entries_and_granted_vote_reset_election_timer() {
-    let mut cores = logs(&[&[1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1], &[1], &[1]]);
     for (message, resets) in [
         (Message::AppendEntries(append(&[1, 1], 2, 2, 0)), true),
         (request_vote(LogPosition::new(1, 1)), false),
@@ -280,7 +280,7 @@ fn append_entries_and_granted_vote_reset_election_timer() {
 /// election timer, send RequestVote RPCs to all other servers."
 #[test]
 fn candidate_increments_term_and_requests_votes() {
-    let mut cores = logs(&[&[1], &[1], &[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1], &[1], &[1]]);
     cores.campaign(n(1));
     assert_eq!(hard_state_of(&cores, 1), HardState { current_term: Term(2), voted_for: Some(n(1)) });
     assert_eq!(cores.status(n(1)).election_elapsed, 0);
@@ -294,7 +294,7 @@ fn candidate_increments_term_and_requests_votes() {
 #[test]
 fn majority_of_votes_elects_leader() {
     for (count, needed) in [(2, 1), (3, 1), (4, 2), (5, 2), (7, 3)] {
-        let mut cores = logs(&vec![&[1_u64][..]; count]);
+        let mut cores = cluster_with_logs(&vec![&[1_u64][..]; count]);
         cores.campaign(n(1));
         for voter in 2..=needed + 1 {
             assert_eq!(cores.status(n(1)).role, Role::Candidate, "{count} nodes");
@@ -308,7 +308,7 @@ fn majority_of_votes_elects_leader() {
 #[test]
 fn candidate_steps_down_for_new_leader() {
     for term in [2, 3] {
-        let mut cores = logs(&[&[1], &[1], &[1]]);
+        let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
         cores.campaign(n(1));
         cores.inject_append(n(2), n(1), term, append(&[1, term], 1, 2, 0));
         let status = cores.status(n(1));
@@ -320,7 +320,7 @@ fn candidate_steps_down_for_new_leader() {
 /// "If election timeout elapses: start new election."
 #[test]
 fn candidate_starts_new_election_after_timeout() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.campaign(n(1));
     assert_eq!(hard_state_of(&cores, 1), HardState { current_term: Term(3), voted_for: Some(n(1)) });
@@ -334,7 +334,7 @@ fn candidate_starts_new_election_after_timeout() {
 /// "Servers retry RPCs if they do not receive a response in a timely manner" (§5.5).
 #[test]
 fn candidate_retries_only_unanswered_vote_requests() {
-    let mut cores = logs(&[&[1], &[1], &[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.inject(n(2), n(1), 2, vote(true));
     cores.tick(n(1), 15);
@@ -349,7 +349,7 @@ fn candidate_retries_only_unanswered_vote_requests() {
 /// no-op (§8).
 #[test]
 fn leader_sends_initial_and_periodic_heartbeats() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.drop_where(|_| true);
     cores.inject(n(2), n(1), 2, vote(true));
@@ -406,7 +406,7 @@ fn accepted_reply_advances_match_and_next_index() {
 /// "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry (§5.3)."
 #[test]
 fn leader_lowers_next_index_and_retries_after_rejection() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -426,7 +426,7 @@ fn leader_lowers_next_index_and_retries_after_rejection() {
 /// log[N].term == currentTerm: set commitIndex = N (§5.3, §5.4)."
 #[test]
 fn leader_commits_current_term_entry_on_majority() {
-    let mut cores = logs(&[&[1, 1], &[1, 1], &[1, 1], &[1, 1], &[1, 1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1], &[1, 1], &[1, 1], &[1, 1], &[1, 1]]);
     cores.campaign(n(1));
     for voter in [2, 3] {
         cores.inject(n(voter), n(1), 2, vote(true));

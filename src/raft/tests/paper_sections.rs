@@ -18,7 +18,7 @@ use crate::raft::tests::messages::{append, request_vote, snapshot, snapshot_chun
 
 /// Creates a leaderless cluster with the given logs. PreVote and CheckQuorum are disabled, as in
 /// the paper.
-fn logs(logs: &[&[u64]]) -> Cores {
+fn cluster_with_logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -30,8 +30,8 @@ fn logs(logs: &[&[u64]]) -> Cores {
     cores
 }
 
-fn three() -> Cores {
-    logs(&[&[1], &[1], &[1]])
+fn three_nodes() -> Cores {
+    cluster_with_logs(&[&[1], &[1], &[1]])
 }
 
 // §5.1 Raft basics.
@@ -39,7 +39,7 @@ fn three() -> Cores {
 /// "Terms are numbered with consecutive integers. Each term begins with an election."
 #[test]
 fn each_election_increments_the_term() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     for term in 2..6 {
         cores.campaign(n(1));
         assert_eq!(cores.raft(n(1)).current_term(), Term(term));
@@ -50,7 +50,7 @@ fn each_election_increments_the_term() {
 /// verifies this in every test cluster.
 #[test]
 fn split_vote_elects_no_leader() {
-    let mut cores = logs(&[&[1], &[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.campaign(n(2));
     cores.deliver_where(|message| message.from == n(1) && message.to == n(3));
@@ -72,7 +72,7 @@ fn stale_requests_are_rejected_with_newer_term() {
         Message::AppendEntries(append(&[1, 2], 1, 2, 0)),
         snapshot_chunk(&snapshot, 0, snapshot.1.len()),
     ] {
-        let mut cores = logs(&[&[1, 3], &[1], &[1]]);
+        let mut cores = cluster_with_logs(&[&[1, 3], &[1], &[1]]);
         cores.inject(n(2), n(1), 2, request);
         assert_eq!(cores.take_one_sent(n(1), n(2)).term, Term(3));
         assert_eq!((cores.terms(n(1)), cores.status(n(1)).leader), (vec![1, 3], None));
@@ -84,7 +84,7 @@ fn stale_requests_are_rejected_with_newer_term() {
 /// "When servers start up, they begin as followers."
 #[test]
 fn servers_start_as_followers() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     cores.elect(n(1));
     cores.crash(n(1));
     cores.restart(n(1));
@@ -124,7 +124,7 @@ fn leader_sends_heartbeats_every_interval() {
 /// candidate's current term, then the candidate rejects the RPC and continues in candidate state."
 #[test]
 fn candidate_rejects_leader_with_stale_term() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     cores.campaign(n(1));
     cores.wire.clear();
     cores.inject_append(n(2), n(1), 1, append(&[1, 1], 1, 2, 2));
@@ -136,7 +136,7 @@ fn candidate_rejects_leader_with_stale_term() {
 /// cluster for the same term." Duplicate votes and votes from other terms do not count.
 #[test]
 fn duplicate_and_stale_votes_do_not_count() {
-    let mut cores = logs(&[&[1], &[1], &[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.campaign(n(1));
     cores.inject(n(2), n(1), 3, vote(true));
@@ -152,7 +152,7 @@ fn duplicate_and_stale_votes_do_not_count() {
 /// basis", across crashes.
 #[test]
 fn vote_survives_crash() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
     assert!(cores.granted(n(1), n(2)));
     cores.crash(n(1));
@@ -180,7 +180,7 @@ fn election_timeouts_are_random_in_a_fixed_interval() {
 /// "Each candidate restarts its randomized election timeout at the start of an election."
 #[test]
 fn candidate_draws_new_timeout_per_election() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     let mut seen = BTreeSet::new();
     for _ in 0..20 {
         cores.campaign(n(1));
@@ -227,7 +227,7 @@ fn leader_retries_until_followers_catch_up() {
 /// created by previous leaders."
 #[test]
 fn committing_an_entry_commits_all_preceding_entries() {
-    let mut cores = logs(&[&[1, 2, 2, 3], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2, 2, 3], &[1], &[1]]);
     cores.elect(n(1));
     let committed: Vec<_> =
         cores.node(n(1)).events.iter().filter(|event| matches!(event, EventKind::Committed { .. })).collect();
@@ -254,7 +254,7 @@ fn follower_learns_commit_index_from_next_message() {
 /// and a violation halts the node.
 #[test]
 fn hash_chain_mismatch_halts_node() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     cores.observer.checker.violations_are_expected = true;
     let mut other = append(&[1, 1], 1, 2, 0);
     other.prev_chain = Some(crate::raft::Digest(7));
@@ -277,7 +277,7 @@ fn leader_overwrites_divergent_follower_logs() {
         .filter(|terms| terms.is_sorted())
         .collect();
     for theirs in &all {
-        let mut cores = logs(&[&[1, 1, 3, 3, 3], theirs, &[1]]);
+        let mut cores = cluster_with_logs(&[&[1, 1, 3, 3, 3], theirs, &[1]]);
         cores.set_term(n(2), Term(3));
         cores.elect(n(1));
         assert_eq!(cores.terms(n(2)), [1, 1, 3, 3, 3, 4], "{theirs:?}");
@@ -298,7 +298,7 @@ fn leader_halts_rather_than_truncate_its_log() {
 /// entries, rather than one RPC per entry."
 #[test]
 fn log_backtracking_takes_one_rpc_per_conflicting_term() {
-    let mut cores = logs(&[&[1, 1, 1, 4, 4, 4, 4, 4, 4], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1, 4, 4, 4, 4, 4, 4], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3], &[1]]);
     cores.set_term(n(2), Term(4));
     cores.elect(n(1));
     let rejections = cores
@@ -327,7 +327,7 @@ fn voter_compares_logs_by_last_term_then_length() {
         (&[], LogPosition::ZERO, true),
         (&[1], LogPosition::ZERO, false),
     ] {
-        let mut cores = logs(&[mine, &[1], &[1]]);
+        let mut cores = cluster_with_logs(&[mine, &[1], &[1]]);
         cores.inject(n(2), n(1), 3, request_vote(theirs));
         assert_eq!(cores.granted(n(1), n(2)), granted, "{mine:?} and {theirs}");
     }
@@ -356,7 +356,7 @@ fn candidate_missing_committed_entry_cannot_win() {
 /// transcript.)
 #[test]
 fn earlier_term_entries_are_not_committed_by_counting_replicas() {
-    let mut cores = logs(&[&[1, 2], &[1, 2], &[1, 2]]);
+    let mut cores = cluster_with_logs(&[&[1, 2], &[1, 2], &[1, 2]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -372,7 +372,7 @@ fn earlier_term_entries_are_not_committed_by_counting_replicas() {
 /// terms."
 #[test]
 fn entries_keep_their_term_under_a_new_leader() {
-    let mut cores = logs(&[&[1, 2, 2], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2, 2], &[1], &[1]]);
     cores.elect(n(1));
     assert_eq!(cores.terms(n(2)), [1, 2, 2, 3]);
 }
@@ -383,7 +383,7 @@ fn entries_keep_their_term_under_a_new_leader() {
 /// same RPC again after it restarts. Raft RPCs are idempotent, so this causes no harm."
 #[test]
 fn append_entries_is_idempotent() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     let request = append(&[1, 2, 2], 1, 3, 2);
     for _ in 0..3 {
         cores.inject_append(n(2), n(1), 2, request.clone());
@@ -424,7 +424,7 @@ fn snapshot_records_applied_state_and_position() {
 /// included index, as well as any prior snapshot."
 #[test]
 fn snapshot_compacts_covered_entries() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.elect(n(1));
     cores.snapshot(n(1));
     let disk = &cores.node(n(1)).disk.synced;
@@ -442,7 +442,7 @@ fn snapshot_compacts_covered_entries() {
 /// a previous log index and term."
 #[test]
 fn append_entries_right_after_snapshot_passes_consistency_check() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.elect(n(1));
     cores.snapshot(n(2));
     assert_eq!(cores.status(n(2)).first_index, Index(5));
@@ -476,7 +476,7 @@ fn lagging_follower_receives_snapshot() {
 fn snapshot_chunks_are_assembled_and_acknowledged() {
     let snapshot = snapshot(&[1, 1, 2, 2, 2], 3);
     let end = snapshot.1.len();
-    let mut cores = three();
+    let mut cores = three_nodes();
     for (from, to) in [(0, 7), (7, 12)] {
         cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, from, to));
         let reply = cores.snapshot_reply(n(1), n(2));
@@ -497,7 +497,7 @@ fn snapshot_chunks_are_assembled_and_acknowledged() {
 #[test]
 fn installing_snapshot_that_matches_log_keeps_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = logs(&[&[1, 1, 2, 2, 2], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 2, 2, 2], &[1], &[1]]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 2, 2]);
     assert_eq!(cores.status(n(1)).commit, Index(3));
@@ -510,7 +510,7 @@ fn installing_snapshot_that_matches_log_keeps_later_entries() {
 #[test]
 fn conflicting_snapshot_replaces_log() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = logs(&[&[1, 1, 1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1, 1, 1], &[1], &[1]]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     let status = cores.status(n(1));
     assert_eq!((status.last, status.commit, status.applied), (LogPosition::new(3, 2), Index(3), Index(3)));
@@ -569,7 +569,7 @@ fn deposed_leader_does_not_serve_reads() {
 /// if a new leader's clock is behind its predecessor's.
 #[test]
 fn entry_timestamps_advance_across_leaders_with_skewed_clocks() {
-    let mut cores = logs(&[&[], &[], &[]]);
+    let mut cores = cluster_with_logs(&[&[], &[], &[]]);
     let propose = |cores: &mut Cores, id, at_us| {
         let proposal = Proposal {
             ticket: Ticket(at_us),

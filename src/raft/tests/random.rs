@@ -4,9 +4,8 @@
 //! machines, and cuts links. The safety properties are checked after every step. Then all faults
 //! are healed, and the cluster must elect a leader, commit a command and converge.
 //!
-//! `RAFT_SEEDS=20000 cargo test --release --lib
-//! raft::tests::random` runs more seeds. Set `RAFT_SEED=7` to repeat one seed and print its
-//! transcript if it fails.
+//! To run more seeds, use `RAFT_SEEDS=20000 cargo test --release --lib raft::tests::random`. Set
+//! `RAFT_SEED=7` to repeat one seed and print its transcript if it fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -35,7 +34,8 @@ struct FaultRates {
     ticks: u64,
     /// The mean number of steps until cut links heal.
     heal: u64,
-    /// The mean number of a node's steps between syncs of its stalled disk.
+    /// A stalled disk syncs with a probability of one in this number, each time its node is picked
+    /// for a step.
     sync: u64,
 }
 
@@ -72,7 +72,7 @@ fn cluster(seed: u64, rng: &mut Rng) -> Cores {
     let window = 1 + rng.below(4) as usize;
     let chunk = 1 + rng.below(64) as usize;
     let keep = rng.below(8);
-    let every = 2 + rng.below(30);
+    let snapshot_entries = 2 + rng.below(30);
     let uncommitted = 200 + rng.below(4_000);
     Cores::seeded(count, seed, move |options| {
         options.election_timeout_ticks = election;
@@ -90,7 +90,7 @@ fn cluster(seed: u64, rng: &mut Rng) -> Cores {
         if seed.is_multiple_of(3) {
             options.keep_in_memory_bytes = keep;
         }
-        options.snapshot_entries = every;
+        options.snapshot_entries = snapshot_entries;
         options.apply_bytes_max = if small { 100 } else { 1 << 20 };
     })
 }
@@ -107,11 +107,11 @@ fn run_seed(seed: u64, recording: bool) -> Cores {
         inject_faults(&mut cores, &rates, &mut rng, id);
         let roll = rng.below(100);
         match roll {
-            roll if roll < 85 - rates.ticks => message(&mut cores, &rates, &mut rng),
+            roll if roll < 85 - rates.ticks => deliver_one_message(&mut cores, &rates, &mut rng),
             0..85 => {
                 // Simulate clock skew by giving the first node extra ticks.
-                let slow = rng.chance(rates.skew, 10_000);
-                cores.tick(if slow { ids[0] } else { id }, 1);
+                let is_skewed = rng.chance(rates.skew, 10_000);
+                cores.tick(if is_skewed { ids[0] } else { id }, 1);
             }
             85..93 => {
                 let id = cores.leader().filter(|_| rng.chance(9, 10)).unwrap_or(id);
@@ -177,12 +177,12 @@ fn inject_faults(cores: &mut Cores, rates: &FaultRates, rng: &mut Rng, id: NodeI
     }
 }
 
-fn message(cores: &mut Cores, rates: &FaultRates, rng: &mut Rng) {
+fn deliver_one_message(cores: &mut Cores, rates: &FaultRates, rng: &mut Rng) {
     if cores.wire.is_empty() {
         return;
     }
-    let newest = rng.chance(rates.reorder, 10_000);
-    let position = if newest { rng.below(cores.wire.len() as u64) as usize } else { 0 };
+    let is_reordered = rng.chance(rates.reorder, 10_000);
+    let position = if is_reordered { rng.below(cores.wire.len() as u64) as usize } else { 0 };
     if rng.chance(rates.drop, 10_000) {
         cores.drop_at(position);
     } else if rng.chance(rates.duplicate, 10_000) {
@@ -303,9 +303,9 @@ fn count_event(seen: &mut BTreeMap<String, u64>, event: &EventKind) {
 
 /// Replays a failing seed, printing each transcript line as it is recorded.
 fn replay_with_transcript(seed: u64) {
-    crate::raft::tests::cores::tee(true);
+    crate::raft::tests::cores::echo_transcript(true);
     let ended = catch_unwind(AssertUnwindSafe(|| run_seed(seed, true)));
-    crate::raft::tests::cores::tee(false);
+    crate::raft::tests::cores::echo_transcript(false);
     let cores = ended.unwrap_or_else(|_| panic!("seed {seed} fails, see the transcript above"));
     panic!("seed {seed} did not fail when replayed\n{}", format_logs(&cores));
 }

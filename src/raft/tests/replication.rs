@@ -1,4 +1,4 @@
-//! Tests of replication and commit: items T-33 to T-47 of `docs/internals/checklist.md`.
+//! Tests of log replication and of committing entries.
 
 use crate::raft::event::{EventKind, IgnoreReason, ProgressMode};
 use crate::raft::message::{AppendEntriesReply, AppendOutcome};
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{accepted, append, rejected, request_vote, with_entries};
 
-fn logs(logs: &[&[u64]]) -> Cores {
+fn cluster_with_logs(logs: &[&[u64]]) -> Cores {
     let mut cores = Cores::with(logs.len() as u64, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -20,13 +20,13 @@ fn logs(logs: &[&[u64]]) -> Cores {
     cores
 }
 
-fn three(terms: &[u64]) -> Cores {
-    logs(&[terms, &[1], &[1]])
+fn three_nodes(terms: &[u64]) -> Cores {
+    cluster_with_logs(&[terms, &[1], &[1]])
 }
 
 /// Returns a cluster in which n1 has just won term 2 and its first messages were dropped.
 fn just_elected(count: usize, terms: &[u64]) -> Cores {
-    let mut cores = logs(&vec![terms; count]);
+    let mut cores = cluster_with_logs(&vec![terms; count]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -65,7 +65,7 @@ fn t33_only_current_term_entries_commit_by_counting_replicas() {
 
 #[test]
 fn t34_follower_commits_only_verified_entries() {
-    let mut cores = three(&[1, 1, 1]);
+    let mut cores = three_nodes(&[1, 1, 1]);
     // Entries 2 and 3 are from an earlier leader. The new leader has committed different entries at
     // those indexes.
     cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 3));
@@ -77,17 +77,17 @@ fn t34_follower_commits_only_verified_entries() {
 
 #[test]
 fn t35_follower_acknowledges_no_entries_beyond_the_request() {
-    let mut cores = three(&[1, 1, 1]);
+    let mut cores = three_nodes(&[1, 1, 1]);
     cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(1) });
-    let mut cores = three(&[1, 1, 1]);
+    let mut cores = three_nodes(&[1, 1, 1]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 2, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(2) });
 }
 
 #[test]
 fn t36_delayed_append_does_not_truncate_log() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 1, 4, 0));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1], 1, 2, 0));
     assert_eq!(cores.terms(n(1)), [1; 4]);
@@ -96,7 +96,7 @@ fn t36_delayed_append_does_not_truncate_log() {
 
 #[test]
 fn t36_only_conflicting_entries_are_truncated() {
-    let mut cores = three(&[1, 1, 2, 2, 2]);
+    let mut cores = three_nodes(&[1, 1, 2, 2, 2]);
     cores.inject_append(n(2), n(1), 3, append(&[1, 1, 2, 3], 1, 4, 0));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 3]);
     assert!(cores.node(n(1)).events.contains(&EventKind::Truncated { from: Index(4), to: Index(5) }));
@@ -105,7 +105,7 @@ fn t36_only_conflicting_entries_are_truncated() {
 #[test]
 fn t36_conflict_with_committed_entry_halts_node() {
     for (terms, prev, last) in [(&[1, 2, 2][..], 1, 3), (&[1, 2, 2], 2, 3)] {
-        let mut cores = three(&[1]);
+        let mut cores = three_nodes(&[1]);
         cores.observer.checker.violations_are_expected = true;
         cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 3));
         cores.inject_append(n(3), n(1), 2, append(terms, prev, last, 0));
@@ -131,7 +131,7 @@ fn t37_heartbeat_detects_and_repairs_lost_entries() {
 
 #[test]
 fn t37_heartbeat_does_not_commit_missing_entries() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 3));
     assert_eq!(cores.status(n(1)).commit, Index(0));
     assert!(matches!(cores.outcome(n(1), n(2)), AppendOutcome::Rejected { .. }));
@@ -184,7 +184,7 @@ fn t38_one_lost_append_rewinds_next_index_only_once() {
     for message in to_n2 {
         cores.deliver_message(message);
     }
-    // All five rejections carry the same `stream` number, so only the first should take effect.
+    // The same lost message caused all five rejections, so the leader should act only on the first.
     assert_eq!(cores.deliver_where(|message| message.from == n(2)), 5);
     let refused = |event: &&EventKind| matches!(event, EventKind::PeerRejected { .. });
     assert_eq!(cores.node(n(1)).events.iter().filter(refused).count(), 1);
@@ -201,8 +201,8 @@ fn t38_leader_ignores_append_replies_with_impossible_values() {
     assert_eq!(peer(&cores, n(2)).match_index, Index(2));
 }
 
-/// Generates a leader log and a follower log that diverge after a common prefix. After the
-/// divergence, no new term appears in both logs.
+/// Generates a leader log and a follower log that diverge after a common prefix. After the prefix,
+/// the leader's new terms are even and the follower's are odd, so that they never match.
 fn two_logs() -> impl Strategy<Value = (Vec<u64>, Vec<u64>)> {
     let runs = || prop::collection::vec((1_u64..3, 1_usize..5), 0..7);
     (runs(), runs(), runs(), any::<bool>()).prop_map(|(common, leaders, followers, leader_goes_on)| {
@@ -242,7 +242,7 @@ proptest! {
 
     #[test]
     fn t39_finding_log_match_takes_one_probe_per_term_at_most((leader, follower) in two_logs()) {
-        let mut cores = logs(&[&leader, &follower, &leader]);
+        let mut cores = cluster_with_logs(&[&leader, &follower, &leader]);
         let seen = leader.last().max(follower.last()).copied().unwrap_or(0);
         cores.set_term(n(1), Term(seen));
         cores.set_term(n(3), Term(seen));
@@ -272,7 +272,7 @@ proptest! {
 
 #[test]
 fn t39_leader_detects_empty_follower_log_with_one_probe() {
-    let mut cores = logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
     cores.elect(n(1));
     let probes = |cores: &Cores, id| {
         let wanted = |event: &&EventKind| matches!(event, EventKind::PeerRejected { peer, .. } if *peer == id);
@@ -284,7 +284,7 @@ fn t39_leader_detects_empty_follower_log_with_one_probe() {
 
 #[test]
 fn t39_leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
-    let mut cores = logs(&[&[1, 2, 3, 4], &[], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 2, 3, 4], &[], &[1]]);
     cores.isolate(n(2));
     cores.elect(n(1));
     cores.snapshot(n(1));
@@ -377,7 +377,7 @@ fn t41_malformed_entries_are_ignored() {
     let mut prev = good;
     prev.prev = LogPosition::new(0, 1);
     for (wrong, what) in [(gap, "gap"), (far, "gap after prev"), (order, "order"), (future, "term"), (prev, "prev")] {
-        let mut cores = three(&[1]);
+        let mut cores = three_nodes(&[1]);
         cores.inject_append(n(2), n(1), 2, wrong);
         assert_eq!(cores.terms(n(1)), [1], "{what}");
         assert_eq!(ignored(&cores, IgnoreReason::Malformed), 1, "{what}");
@@ -387,7 +387,7 @@ fn t41_malformed_entries_are_ignored() {
 
 #[test]
 fn t41_corrupt_entry_is_not_stored() {
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     let corrupt = with_entries(&append(&[1, 1, 1], 1, 3, 3), |entries| entries[1].command = "other".into());
     cores.inject_append(n(2), n(1), 1, corrupt);
     assert_eq!(cores.terms(n(1)), [1]);
@@ -399,7 +399,7 @@ fn t41_corrupt_entry_is_not_stored() {
 #[test]
 fn t42_follower_accepts_append_whose_previous_entry_is_compacted() {
     for prev in 0..=4 {
-        let mut cores = three(&[1]);
+        let mut cores = three_nodes(&[1]);
         cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
         cores.snapshot(n(1));
         assert_eq!(cores.status(n(1)).first_index, Index(5));
@@ -480,7 +480,7 @@ fn t46_uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
 
 #[test]
 fn t46_new_leader_counts_inherited_uncommitted_bytes() {
-    let mut cores = logs(&[&[1, 1, 1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -509,7 +509,7 @@ fn t47_batched_apply_passes_each_entry_to_state_machine_once() {
 
 #[test]
 fn quarantined_follower_reply_advances_match_index_but_not_commit() {
-    let mut cores = logs(&[&[1], &[1], &[1]]);
+    let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);

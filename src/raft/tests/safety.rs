@@ -32,7 +32,7 @@ fn key(position: LogPosition) -> LogPositionKey {
 
 impl SafetyChecker {
     /// Checks Log Matching: an index and term always identify the same entry and log prefix, on
-    /// every node (T-10).
+    /// every node.
     pub(crate) fn appended(&mut self, entry: &Entry) {
         let known = *self.chains.entry(key(entry.position())).or_insert(entry.chain);
         assert_eq!(known, entry.chain, "Log Matching: two entries are {} (T-10)", entry.position());
@@ -102,8 +102,8 @@ impl SafetyChecker {
         // The leader may have been deposed between the commit and this event, so compare terms.
         if raft.is_leader() && raft.current_term() == term {
             let Some(entry) = raft.entry(index) else { return };
-            // A node that lost an acknowledged entry still counts as holding it. Quarantine ensures
-            // that the loss cannot change how the node votes.
+            // A node that lost an acknowledged entry still counts as holding it. This is safe
+            // because such a node never votes for a candidate that lacks the entry.
             let holds = |id: &&NodeId| {
                 nodes.get(id).is_some_and(|node| node.disk.synced.holds(index, entry.chain) || node.disk.lost)
             };

@@ -30,8 +30,9 @@ struct SlowCluster {
     in_flight: Vec<(Ticks, Envelope)>,
     /// The bandwidth of each link.
     bytes_per_tick: u64,
-    /// For each link, the time at which it becomes free and the arrival tick of its last message.
-    /// The time is measured in bytes that the link could have carried since the start.
+    /// For each link: when it finishes sending its queued messages, and the arrival tick of its
+    /// last message. The first value is in ticks multiplied by `bytes_per_tick`, which avoids
+    /// rounding.
     links: BTreeMap<(NodeId, NodeId), (u64, Ticks)>,
 }
 
@@ -202,8 +203,8 @@ fn leader_is_elected_with_slow_disks_and_links() {
     }
 }
 
-/// A deterministic version of the process-level CPU starvation test, whose result depends on the
-/// host's load.
+/// Simulates a leader that is starved of CPU. The equivalent test with real processes depends on
+/// the host's load, whereas this one is deterministic.
 #[test]
 fn leader_stays_in_office_through_200_ms_process_pauses() {
     let terms_used = |timing: Timing| {

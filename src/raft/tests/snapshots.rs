@@ -1,5 +1,4 @@
-//! Tests of reads (T-48 to T-50) and of snapshots and compaction (T-62 to T-68), from
-//! `docs/internals/checklist.md`.
+//! Tests of linearizable reads, snapshots and log compaction.
 
 use crate::raft::event::{EventKind, IgnoreReason, ProgressMode};
 use crate::raft::message::{InstallSnapshotReply, SnapshotOutcome};
@@ -9,7 +8,7 @@ use crate::raft::tests::cores::{Cores, n};
 use crate::raft::tests::messages::{accepted, append, read_index, snapshot, snapshot_chunk};
 use crate::support::mutants;
 
-fn three(terms: &[u64]) -> Cores {
+fn three_nodes(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
         options.pre_vote = false;
         options.check_quorum = false;
@@ -24,8 +23,8 @@ fn three(terms: &[u64]) -> Cores {
 
 /// Returns a cluster in which n3's log is empty and the leader n1 has compacted the entries that n3
 /// needs.
-fn far_behind() -> Cores {
-    let mut cores = three(&[]);
+fn cluster_needing_snapshot() -> Cores {
+    let mut cores = three_nodes(&[]);
     cores.isolate(n(3));
     cores.elect(n(1));
     for i in 0..9 {
@@ -55,7 +54,7 @@ fn installed(event: &EventKind) -> bool {
 
 #[test]
 fn t48_read_waits_for_commit_in_current_term() {
-    let mut cores = three(&[1, 1]);
+    let mut cores = three_nodes(&[1, 1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
@@ -189,7 +188,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
     // The leader's log has terms 1 1 2. The follower's has only term 1, so the two conflict at
     // index 3.
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[1, 1, 1, 1, 1, 1]);
+    let mut cores = three_nodes(&[1, 1, 1, 1, 1, 1]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     assert!(cores.terms(n(1)).is_empty());
     assert_eq!(cores.status(n(1)).last, LogPosition::new(3, 2));
@@ -200,7 +199,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
 #[test]
 fn t62_snapshot_matching_the_log_keeps_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[1, 1, 2, 2, 2]);
+    let mut cores = three_nodes(&[1, 1, 2, 2, 2]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 2, 2]);
     assert_eq!((cores.status(n(1)).commit, cores.status(n(1)).applied), (Index(3), Index(3)));
@@ -210,7 +209,7 @@ fn t62_snapshot_matching_the_log_keeps_later_entries() {
 #[test]
 fn t62_snapshot_of_committed_entries_is_acknowledged_without_installing() {
     let snapshot = snapshot(&[1, 1], 3);
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 3));
     cores.wire.clear();
     cores.inject(n(2), n(1), 1, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
@@ -223,7 +222,7 @@ fn t62_snapshot_of_committed_entries_is_acknowledged_without_installing() {
 #[test]
 fn t62_snapshot_conflicting_with_committed_entry_halts_node() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.observer.checker.violations_are_expected = true;
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
     cores.inject(n(3), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
@@ -235,7 +234,7 @@ fn t62_snapshot_conflicting_with_committed_entry_halts_node() {
 fn t63_snapshot_install_is_atomic() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     for crash in [false, true] {
-        let mut cores = three(&[1, 1, 1, 1, 1, 1]);
+        let mut cores = three_nodes(&[1, 1, 1, 1, 1, 1]);
         cores.hold_disk(n(1));
         cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
         let status = cores.status(n(1));
@@ -259,7 +258,7 @@ fn t63_snapshot_install_is_atomic() {
 #[test]
 fn t63_synced_snapshot_survives_crash_before_install_finishes() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[1, 1, 1, 1]);
+    let mut cores = three_nodes(&[1, 1, 1, 1]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 8));
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 8, snapshot.1.len()));
@@ -278,7 +277,7 @@ fn t63_synced_snapshot_survives_crash_before_install_finishes() {
 
 #[test]
 fn t64_snapshot_is_acknowledged_after_durable_install() {
-    let mut cores = far_behind();
+    let mut cores = cluster_needing_snapshot();
     cores.hold_disk(n(3));
     cores.run(20);
     assert_eq!(peer(&cores, n(3)).mode, ProgressMode::Snapshot);
@@ -292,7 +291,7 @@ fn t64_snapshot_is_acknowledged_after_durable_install() {
 fn t64_newer_snapshot_waits_until_current_install_finishes() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2, 2], 3);
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, snapshot_chunk(&older, 0, older.1.len()));
     cores.inject(n(2), n(1), 2, snapshot_chunk(&newer, 0, newer.1.len()));
@@ -305,7 +304,7 @@ fn t64_newer_snapshot_waits_until_current_install_finishes() {
 
 #[test]
 fn t65_snapshot_transfer_survives_loss_and_restart() {
-    let mut cores = far_behind();
+    let mut cores = cluster_needing_snapshot();
     cores.tick(n(1), 5);
     // Exchange messages until n3 has rejected a heartbeat and received the first chunk.
     while cores.status(n(3)).receiving.is_none() {
@@ -344,7 +343,7 @@ fn t65_snapshot_transfer_survives_loss_and_restart() {
 fn t65_snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
     let is_chunk = |message: &Envelope| message.message.kind() == MessageKind::InstallSnapshot;
     for fault in ["none", "lost", "late", "doubled"] {
-        let mut cores = far_behind();
+        let mut cores = cluster_needing_snapshot();
         cores.tick(n(1), 5);
         let mut rounds = 0;
         while cores.status(n(3)).applied < Index(10) {
@@ -370,7 +369,7 @@ fn t65_snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
 #[test]
 fn t65_follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
     let snapshot = snapshot(&[1, 1, 2, 2], 3);
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     for (from, to, next) in [(4, 8, 0), (0, 4, 4), (8, 12, 4), (0, 4, 4), (4, 8, 8)] {
         cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, from, to));
         let reply = cores.snapshot_reply(n(1), n(2));
@@ -382,7 +381,7 @@ fn t65_follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
 fn t65_snapshot_with_bad_checksum_is_rejected() {
     let mut broken = snapshot(&[1, 1, 2, 2], 3);
     broken.1[5] ^= 1;
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&broken, 0, broken.1.len()));
     assert!(has_event(&cores, n(1), |event| matches!(
         event,
@@ -399,7 +398,7 @@ fn t65_snapshot_with_bad_checksum_is_rejected() {
 #[test]
 fn t65_leader_replaces_damaged_snapshot_file() {
     for damage in ["rot", "cut", "gone"] {
-        let mut cores = far_behind();
+        let mut cores = cluster_needing_snapshot();
         let disk = &mut cores.node_mut(n(1)).disk;
         let (last, body) = disk.files.pop_last().unwrap();
         match damage {
@@ -425,7 +424,7 @@ fn t65_leader_replaces_damaged_snapshot_file() {
 fn t65_chunks_of_two_snapshots_are_never_mixed() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2], 3);
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&older, 0, 8));
     cores.wire.clear();
     cores.inject(n(3), n(1), 3, snapshot_chunk(&newer, 8, newer.1.len()));
@@ -437,7 +436,7 @@ fn t65_chunks_of_two_snapshots_are_never_mixed() {
 #[test]
 fn t65_partial_snapshot_is_dropped_when_entries_arrive() {
     let half = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&half, 0, 8));
     assert!(cores.status(n(1)).receiving.is_some());
     cores.inject_append(n(3), n(1), 3, append(&[1, 1, 2, 3], 0, 4, 4));
@@ -446,7 +445,7 @@ fn t65_partial_snapshot_is_dropped_when_entries_arrive() {
 
 #[test]
 fn t66_leader_sends_snapshot_for_compacted_entries() {
-    let mut cores = far_behind();
+    let mut cores = cluster_needing_snapshot();
     assert_eq!(cores.status(n(1)).first_index, Index(11));
     assert_eq!(peer(&cores, n(3)).match_index, Index(0));
     cores.run(20);
@@ -455,7 +454,7 @@ fn t66_leader_sends_snapshot_for_compacted_entries() {
 
 #[test]
 fn t66_no_snapshot_is_sent_to_unresponsive_follower() {
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.crash(n(3));
     cores.elect(n(1));
     cores.propose(n(1), "x");
@@ -472,7 +471,7 @@ fn t66_no_snapshot_is_sent_to_unresponsive_follower() {
 
 #[test]
 fn t66_heartbeats_continue_during_snapshot_transfer() {
-    let mut cores = far_behind();
+    let mut cores = cluster_needing_snapshot();
     cores.run(3);
     cores.hold_disk(n(3));
     for _ in 0..10 {
@@ -561,7 +560,7 @@ fn t67_entries_kept_after_compaction_are_capped_at_32_mib() {
 
 /// Returns a cluster led by n1 in which nodes evict applied entries from memory. Every node has a
 /// snapshot at index 3. Node `absent` has only those 3 entries, and the others have applied 13.
-fn evicting(absent: Option<NodeId>) -> Cores {
+fn cluster_with_evicted_entries(absent: Option<NodeId>) -> Cores {
     let mut cores = Cores::with(3, |options| options.keep_in_memory_bytes = 0);
     cores.elect(n(1));
     for i in 0..12 {
@@ -581,7 +580,7 @@ fn evicting(absent: Option<NodeId>) -> Cores {
 
 #[test]
 fn t67_entries_evicted_from_memory_stay_on_disk() {
-    let mut cores = evicting(None);
+    let mut cores = cluster_with_evicted_entries(None);
     for id in cores.ids() {
         assert!(cores.raft(id).entry(Index(10)).is_none(), "{id}");
         assert_eq!((cores.status(id).first_index, cores.status(id).snapshot), (Index(1), Index(3)));
@@ -595,7 +594,7 @@ fn t67_entries_evicted_from_memory_stay_on_disk() {
 
 #[test]
 fn t67_leader_keeps_entries_for_unresponsive_follower() {
-    let mut cores = evicting(Some(n(3)));
+    let mut cores = cluster_with_evicted_entries(Some(n(3)));
     cores.heal();
     cores.run(40);
     assert_eq!((cores.status(n(3)).applied, cores.status(n(3)).snapshot), (Index(13), Index(3)));
@@ -603,7 +602,7 @@ fn t67_leader_keeps_entries_for_unresponsive_follower() {
 
 #[test]
 fn t67_new_leader_takes_snapshot_when_follower_needs_evicted_entries() {
-    let mut cores = evicting(Some(n(3)));
+    let mut cores = cluster_with_evicted_entries(Some(n(3)));
     cores.heal();
     cores.isolate(n(1));
     cores.run(200);
@@ -636,8 +635,8 @@ fn t67_one_snapshot_is_taken_at_a_time() {
         cores.propose(n(1), "x");
     }
     assert_eq!(cores.status(n(1)).snapshot, Index(0));
-    // The snapshot requested at index 3 finishes late. The threshold for the next snapshot is then
-    // measured from the latest snapshot.
+    // No further snapshot was started while the first one was pending. Finish a snapshot now, and
+    // check that the next one is taken three entries later.
     cores.node_mut(n(1)).snapshots_held = false;
     cores.snapshot(n(1));
     assert_eq!(cores.status(n(1)).snapshot, Index(21));
@@ -650,7 +649,7 @@ fn t67_one_snapshot_is_taken_at_a_time() {
 #[test]
 fn t68_entries_are_refused_during_snapshot_install() {
     let snapshot = snapshot(&[1, 1, 2], 3);
-    let mut cores = three(&[1]);
+    let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, snapshot.1.len()));
     cores.inject_append(n(2), n(1), 2, append(&[1, 1, 2, 2], 1, 4, 4));
@@ -664,7 +663,7 @@ fn t68_entries_are_refused_during_snapshot_install() {
 #[test]
 fn snapshot_messages_with_impossible_values_are_ignored() {
     let future = snapshot(&[1, 1, 9], 3);
-    let mut cores = three(&[]);
+    let mut cores = three_nodes(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&future, 0, future.1.len()));
     assert!(cores.wire.is_empty());
     assert_eq!(cores.raft(n(1)).current_term(), Term(2));

@@ -1,4 +1,4 @@
-//! Tests of leadership transfer (thesis 3.10): items T-69 to T-72 of `docs/internals/checklist.md`.
+//! Tests of leadership transfer (thesis 3.10).
 
 use crate::raft::event::{EventKind, IgnoreReason, StepDownReason};
 use crate::raft::{
@@ -7,11 +7,11 @@ use crate::raft::{
 
 use crate::raft::tests::cores::{Cores, n};
 
-fn is(kind: MessageKind) -> impl Fn(&Envelope) -> bool {
+fn is_kind(kind: MessageKind) -> impl Fn(&Envelope) -> bool {
     move |envelope| envelope.message.kind() == kind
 }
 
-fn transferred(cores: &Cores, id: NodeId, ticket: Ticket) -> Option<Result<NodeId, TransferError>> {
+fn transfer_result(cores: &Cores, id: NodeId, ticket: Ticket) -> Option<Result<NodeId, TransferError>> {
     match cores.answer(id, ticket)? {
         Outcome::Transferred(outcome) => Some(*outcome),
         other => panic!("{other:?}"),
@@ -19,7 +19,7 @@ fn transferred(cores: &Cores, id: NodeId, ticket: Ticket) -> Option<Result<NodeI
 }
 
 /// Returns a cluster led by n1 in which all followers are caught up.
-fn led(count: u64) -> Cores {
+fn cluster_with_leader(count: u64) -> Cores {
     let mut cores = Cores::new(count);
     cores.elect(n(1));
     cores.propose(n(1), "x");
@@ -30,7 +30,7 @@ fn led(count: u64) -> Cores {
 #[test]
 fn t69_leadership_transfers_to_named_or_most_current_follower() {
     for (to, winner) in [(Some(n(3)), n(3)), (None, n(2))] {
-        let mut cores = led(3);
+        let mut cores = cluster_with_leader(3);
         if to.is_none() {
             // n3 is a little behind.
             cores.hold_disk(n(3));
@@ -42,7 +42,7 @@ fn t69_leadership_transfers_to_named_or_most_current_follower() {
         cores.stabilize();
         assert!(cores.raft(winner).is_leader(), "the transfer should not need a tick");
         assert_eq!(cores.status(winner).hard_state.current_term, term.next());
-        assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(winner)));
+        assert_eq!(transfer_result(&cores, n(1), ticket), Some(Ok(winner)));
         assert!(cores.node(n(1)).events.contains(&EventKind::SteppedDown { why: StepDownReason::HandedOver }));
     }
 }
@@ -50,11 +50,11 @@ fn t69_leadership_transfers_to_named_or_most_current_follower() {
 #[test]
 fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
     let refused = |change: &dyn Fn(&mut Cores), receiver: u64, to: Option<u64>| {
-        let mut cores = led(3);
+        let mut cores = cluster_with_leader(3);
         change(&mut cores);
         let before = cores.status(n(1)).last;
         let ticket = cores.transfer(n(receiver), to.map(n));
-        let error = transferred(&cores, n(receiver), ticket).unwrap().unwrap_err();
+        let error = transfer_result(&cores, n(receiver), ticket).unwrap().unwrap_err();
         cores.propose(n(1), "y");
         assert!(cores.status(n(1)).last > before, "the leader should still accept commands");
         error
@@ -62,10 +62,11 @@ fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
     let nothing = |_: &mut Cores| {};
     let lose = |cores: &mut Cores| {
         cores.lose_from(n(2), Index(1), true);
-        // Let n2's replies report its quarantine, but drop the entries that would repair it.
+        // Let n2 tell the leader that it lost entries, but drop the messages that would restore
+        // them.
         for _ in 0..8 {
             cores.tick_all(1);
-            cores.drop_where(is(MessageKind::AppendEntries));
+            cores.drop_where(is_kind(MessageKind::AppendEntries));
             cores.deliver_where(|_| true);
         }
     };
@@ -91,7 +92,7 @@ fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
     let mut alone = Cores::new(1);
     alone.campaign(n(1));
     let ticket = alone.transfer(n(1), None);
-    assert_eq!(transferred(&alone, n(1), ticket), Some(Err(TransferError::Nobody)));
+    assert_eq!(transfer_result(&alone, n(1), ticket), Some(Err(TransferError::Nobody)));
 }
 
 #[test]
@@ -103,16 +104,16 @@ fn t69_leadership_transfer_to_follower_needing_snapshot_is_refused() {
     cores.stabilize();
     cores.snapshot(n(1));
     cores.heal();
-    while !cores.wire.iter().any(is(MessageKind::InstallSnapshot)) {
+    while !cores.wire.iter().any(is_kind(MessageKind::InstallSnapshot)) {
         cores.tick_all(1);
         cores.deliver_where(|envelope| envelope.message.kind() != MessageKind::InstallSnapshot);
     }
     let ticket = cores.transfer(n(1), Some(n(2)));
-    assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::NeedsSnapshot(n(2)))));
+    assert_eq!(transfer_result(&cores, n(1), ticket), Some(Err(TransferError::NeedsSnapshot(n(2)))));
 }
 
-/// However a transfer fails, the leader resumes after one election timeout and appends the queued
-/// commands.
+/// After any kind of failed transfer, the leader resumes within one election timeout and appends
+/// the queued commands.
 #[test]
 fn t70_leader_appends_queued_commands_after_transfer_times_out() {
     let faults: [&dyn Fn(&mut Cores); 3] = [
@@ -122,19 +123,19 @@ fn t70_leader_appends_queued_commands_after_transfer_times_out() {
         &|cores| cores.hold_disk(n(2)),
     ];
     for fault in faults {
-        let mut cores = led(3);
+        let mut cores = cluster_with_leader(3);
         fault(&mut cores);
         let held = cores.propose(n(1), "before");
         let ticket = cores.transfer(n(1), Some(n(2)));
         let commands: Vec<_> = ["y", "z"].into_iter().map(|command| cores.propose(n(1), command)).collect();
         let again = cores.transfer(n(1), None);
-        assert_eq!(transferred(&cores, n(1), again), Some(Err(TransferError::UnderWay(n(2)))));
+        assert_eq!(transfer_result(&cores, n(1), again), Some(Err(TransferError::UnderWay(n(2)))));
         assert!(
             cores.answer(n(1), held).is_some() && commands.iter().all(|ticket| cores.answer(n(1), *ticket).is_none())
         );
         let timeout = cores.node(n(1)).options.election_timeout_ticks;
         cores.run(timeout);
-        assert_eq!(transferred(&cores, n(1), ticket), Some(Err(TransferError::TookTooLong(n(2)))));
+        assert_eq!(transfer_result(&cores, n(1), ticket), Some(Err(TransferError::TookTooLong(n(2)))));
         assert!(cores.raft(n(1)).is_leader());
         for (i, command) in commands.into_iter().enumerate() {
             let position = LogPosition::new(4 + i as u64, 1);
@@ -145,7 +146,7 @@ fn t70_leader_appends_queued_commands_after_transfer_times_out() {
         let next = cores.transfer(n(1), Some(n(3)));
         cores.stabilize();
         assert_eq!(
-            transferred(&cores, n(1), next),
+            transfer_result(&cores, n(1), next),
             Some(Ok(n(3))),
             "the failed transfer should not affect the next one"
         );
@@ -172,7 +173,7 @@ fn t70_leadership_transfer_deadline_allows_ten_round_trips() {
     let timeout = cores.node(n(1)).options.election_timeout_ticks;
     let took = (1..100).find(|_| {
         cores.run(1);
-        transferred(&cores, n(1), ticket).is_some()
+        transfer_result(&cores, n(1), ticket).is_some()
     });
     assert!(took.is_some_and(|took| took >= timeout), "{took:?}");
 }
@@ -181,11 +182,11 @@ fn t70_leadership_transfer_deadline_allows_ten_round_trips() {
 /// redirect them.
 #[test]
 fn t70_commands_during_leadership_transfer_are_redirected_to_successor() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     let ticket = cores.transfer(n(1), Some(n(2)));
     let early = cores.propose(n(1), "early");
-    cores.deliver_where(is(MessageKind::TimeoutNow));
-    cores.deliver_where(is(MessageKind::TransferVote));
+    cores.deliver_where(is_kind(MessageKind::TimeoutNow));
+    cores.deliver_where(is_kind(MessageKind::TransferVote));
     assert_eq!((cores.status(n(1)).role, cores.status(n(1)).leader), (Role::Follower, None));
     let late = cores.propose(n(1), "late");
     assert_eq!((cores.answer(n(1), early), cores.answer(n(1), late)), (None, None));
@@ -193,12 +194,12 @@ fn t70_commands_during_leadership_transfer_are_redirected_to_successor() {
     for command in [early, late] {
         assert_eq!(cores.answer(n(1), command), Some(&Outcome::NotLeader { leader: Some(n(2)) }));
     }
-    assert_eq!(transferred(&cores, n(1), ticket), Some(Ok(n(2))));
+    assert_eq!(transfer_result(&cores, n(1), ticket), Some(Ok(n(2))));
 }
 
 #[test]
 fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -207,10 +208,10 @@ fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
     cores.propose(n(1), "y");
     cores.stabilize();
     assert_eq!(cores.status(n(1)).last, last);
-    assert!(!cores.raft(n(2)).is_candidate() && !cores.wire.iter().any(is(MessageKind::TimeoutNow)));
+    assert!(!cores.raft(n(2)).is_candidate() && !cores.wire.iter().any(is_kind(MessageKind::TimeoutNow)));
     cores.release_disk(n(2));
-    cores.deliver_where(is(MessageKind::AppendEntriesReply));
-    let sent: Vec<_> = cores.take_where(is(MessageKind::TimeoutNow));
+    cores.deliver_where(is_kind(MessageKind::AppendEntriesReply));
+    let sent: Vec<_> = cores.take_where(is_kind(MessageKind::TimeoutNow));
     assert_eq!(sent.iter().map(|envelope| &envelope.message).collect::<Vec<_>>(), [&Message::TimeoutNow { last }]);
 }
 
@@ -218,7 +219,7 @@ fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
 #[test]
 fn t71_timeout_now_needs_current_leader_term_and_complete_log() {
     let campaigns = |from: u64, term: u64, last: LogPosition| {
-        let mut cores = led(3);
+        let mut cores = cluster_with_leader(3);
         cores.inject(n(from), n(2), term, Message::TimeoutNow { last });
         let not_ready = |event: &EventKind| matches!(event, EventKind::Ignored { why: IgnoreReason::NotReady, .. });
         let is_candidate = cores.status(n(2)).role == Role::Candidate;
@@ -235,21 +236,21 @@ fn t71_timeout_now_needs_current_leader_term_and_complete_log() {
 
 #[test]
 fn t72_leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
-    let mut cores = led(5);
+    let mut cores = cluster_with_leader(5);
     // The old leader crashes right after sending `TimeoutNow`, while the voters still consider it
     // active.
     cores.transfer(n(1), Some(n(2)));
-    cores.deliver_where(is(MessageKind::TimeoutNow));
+    cores.deliver_where(is_kind(MessageKind::TimeoutNow));
     cores.crash(n(1));
     assert_eq!(cores.status(n(2)).role, Role::Candidate);
-    assert!(!cores.wire.iter().any(is(MessageKind::PreVote)));
+    assert!(!cores.wire.iter().any(is_kind(MessageKind::PreVote)));
     cores.stabilize();
     assert!(cores.raft(n(2)).is_leader());
 }
 
 #[test]
 fn t72_leadership_transfer_election_obeys_normal_voting_rules() {
-    let mut cores = led(3);
+    let mut cores = cluster_with_leader(3);
     let last = cores.status(n(3)).last;
     cores.tick(n(3), 40);
     cores.wire.clear();

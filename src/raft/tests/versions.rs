@@ -1,4 +1,4 @@
-//! Tests of which entries may be appended while members run different versions (F27).
+//! Tests of which entries may be appended while members run different versions.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::support::mutants;
 
 /// Returns a three-node cluster led by n1, in which no node knows yet which versions the others
 /// support.
-fn three() -> Cores {
+fn three_nodes() -> Cores {
     mutants::activate_from_env();
     let mut cores = Cores::with(3, |options| {
         options.log_version = 1;
@@ -48,7 +48,7 @@ fn log_version(cores: &Cores, id: u64) -> LogVersion {
 
 #[test]
 fn new_entry_kinds_are_refused_until_version_upgrade_commits() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     let last = cores.status(n(1)).last;
     assert!(!try_open_session(&mut cores, 1, 101), "no peer has reported its version yet");
     for (supported, waits_for) in
@@ -77,7 +77,7 @@ fn new_entry_kinds_are_refused_until_version_upgrade_commits() {
 
 #[test]
 fn log_format_version_survives_restarts_snapshots_and_elections() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     let members = cores.status(n(1)).configuration;
     assert_eq!((members.log_version(), members.members_since()), (VERSION, Index::ZERO));
@@ -95,7 +95,7 @@ fn log_format_version_survives_restarts_snapshots_and_elections() {
 
 #[test]
 fn member_of_unknown_version_blocks_adding_nodes_until_removed() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     cores.crash(n(3));
     connect(&mut cores, 1, &[(2, VERSION)]);
     let add = MemberChange::Add { node: n(4), address: String::new() };
@@ -114,7 +114,7 @@ fn member_of_unknown_version_blocks_adding_nodes_until_removed() {
 
 #[test]
 fn log_version_upgrade_does_not_invalidate_pending_membership_change() {
-    let mut cores = three();
+    let mut cores = three_nodes();
     let before = cores.status(n(1)).configuration.index();
     connect(&mut cores, 1, &[(2, VERSION), (3, VERSION)]);
     assert!(cores.status(n(1)).configuration.index() > before);

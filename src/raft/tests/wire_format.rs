@@ -82,7 +82,7 @@ fn messages() -> Vec<(&'static str, Message)> {
     let versioned = SnapshotMeta { configuration: with_log_version(), ..meta.clone() };
     let raised = entry(301, EntryKind::Configuration, Box::leak(encode(&with_log_version()).unwrap().into()));
     let chunk = Bytes::from_static(b"abc");
-    let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 2, round: 1, your_epoch: Epoch(3) };
+    let install = InstallSnapshot { meta, offset: 0, chunk, stream: 2, round: 1, your_epoch: Epoch(3) };
     let hint = LogPosition::new(250, 6);
     let entries = vec![entry(301, EntryKind::NoOp, b""), entry(302, EntryKind::Command, b"command")];
     let ticket = Ticket(17);
@@ -104,7 +104,7 @@ fn messages() -> Vec<(&'static str, Message)> {
             "append_entries_reply_disputed",
             appended(AppendOutcome::Disputed { match_index: Index(302), index: Index(298), digest: Digest(0x0305) }),
         ),
-        ("install_snapshot", Message::InstallSnapshot(piece.clone())),
+        ("install_snapshot", Message::InstallSnapshot(install.clone())),
         ("install_snapshot_reply_continue", installed(SnapshotOutcome::Continue { next_offset: 1 << 33 })),
         ("install_snapshot_reply_installing", installed(SnapshotOutcome::Installing)),
         ("install_snapshot_reply_installed", installed(SnapshotOutcome::Installed { match_index: Index(300) })),
@@ -117,9 +117,12 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("removed", Message::Removed { index: Index(301) }),
         ("append_entries_configuration", Message::AppendEntries(append(vec![changed].into()))),
         ("append_entries_session", Message::AppendEntries(append(vec![in_session].into()))),
-        ("install_snapshot_changed", Message::InstallSnapshot(InstallSnapshot { meta: after_change, ..piece.clone() })),
+        (
+            "install_snapshot_changed",
+            Message::InstallSnapshot(InstallSnapshot { meta: after_change, ..install.clone() }),
+        ),
         ("append_entries_log_version", Message::AppendEntries(append(vec![raised].into()))),
-        ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: versioned, ..piece })),
+        ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: versioned, ..install })),
     ]
 }
 
@@ -129,7 +132,7 @@ fn older_peer_gets_only_messages_it_can_decode() {
     let has = |append: &AppendEntries, kind| append.entries.iter().any(|entry| entry.kind == kind);
     let fits_v4 = |message: &Message| match message {
         Message::AppendEntries(append) => append.entries.iter().all(|entry| entry.version() < 5),
-        Message::InstallSnapshot(piece) => piece.meta.configuration.log_version() == 0,
+        Message::InstallSnapshot(install) => install.meta.configuration.log_version() == 0,
         _ => true,
     };
     let fits_v3 = |message: &Message| match message {
@@ -138,7 +141,7 @@ fn older_peer_gets_only_messages_it_can_decode() {
     };
     let fits_v2 = |message: &Message| match message {
         Message::AppendEntries(append) => !has(append, EntryKind::Configuration) && fits_v3(message),
-        Message::InstallSnapshot(piece) => piece.meta.configuration.is_first(),
+        Message::InstallSnapshot(install) => install.meta.configuration.is_first(),
         Message::TimeoutNow { .. } | Message::TransferVote { .. } | Message::Removed { .. } => false,
         _ => true,
     };

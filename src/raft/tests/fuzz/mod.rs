@@ -28,7 +28,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::raft::tests::cores::{log_of, n};
 use crate::util::sweep::sweep;
-use strategies::{Action, SHAPES, action, body_of, reply_to};
+use strategies::{Action, SAMPLE_LOGS, action, body_of, reply_to};
 
 /// Earlier inputs that could justify a reported safety violation.
 #[derive(Debug, Default)]
@@ -66,8 +66,8 @@ struct Harness {
 }
 
 impl Harness {
-    fn new(shape: usize, length: usize, vote: Option<u64>, pre_vote: bool, quarantine: bool) -> Self {
-        let terms = &SHAPES[shape][..length.min(SHAPES[shape].len())];
+    fn new(sample: usize, length: usize, vote: Option<u64>, pre_vote: bool, quarantine: bool) -> Self {
+        let terms = &SAMPLE_LOGS[sample][..length.min(SAMPLE_LOGS[sample].len())];
         let mut stored = Stored { epoch: Epoch(1), ..log_of(terms) };
         stored.hard_state.voted_for = vote.map(NodeId);
         let options = Options {
@@ -133,10 +133,10 @@ impl Harness {
                 let ticket = self.ticket();
                 self.step(Input::Read(ticket));
             }
-            Action::Receive(envelope, above) => self.receive_in_term(*envelope, above),
-            Action::Lead(shape, prev, from) => self.receive_log(shape, prev, from),
-            Action::Reply(which, how) => self.receive_reply(which, how),
-            Action::Snapshot(meta, above) => self.receive_snapshot(*meta, above),
+            Action::Receive(envelope, term_offset) => self.receive_in_term(*envelope, term_offset),
+            Action::Lead(sample, prev, from) => self.receive_log(sample, prev, from),
+            Action::Reply(nth_latest, reply_kind) => self.receive_reply(nth_latest, reply_kind),
+            Action::Snapshot(meta, term_offset) => self.receive_snapshot(*meta, term_offset),
             Action::Duplicate => {
                 if let Some(envelope) = self.last_received.clone() {
                     self.receive(&envelope);
@@ -145,27 +145,27 @@ impl Harness {
         }
     }
 
-    /// Delivers a message. If `above` is set, the message's term becomes the core's term plus
-    /// `above`.
-    fn receive_in_term(&mut self, mut envelope: Envelope, above: Option<u64>) {
-        if let Some(above) = above {
+    /// Delivers a message. If `term_offset` is set, the message's term becomes the core's term plus
+    /// `term_offset`.
+    fn receive_in_term(&mut self, mut envelope: Envelope, term_offset: Option<u64>) {
+        if let Some(term_offset) = term_offset {
             let status = self.raft.status();
             let leads = matches!(envelope.message, Message::AppendEntries(_) | Message::InstallSnapshot(_));
             // Usually keep to one leader per term, so that most runs do not halt immediately.
             let honest = leads && !envelope.number.is_multiple_of(8);
-            let above = if honest && status.leader == Some(n(1)) { 1 } else { above };
-            envelope.term = Term(status.hard_state.current_term.0.saturating_add(above));
-            if let (0, true, Some(leader)) = (above, honest, status.leader) {
+            let term_offset = if honest && status.leader == Some(n(1)) { 1 } else { term_offset };
+            envelope.term = Term(status.hard_state.current_term.0.saturating_add(term_offset));
+            if let (0, true, Some(leader)) = (term_offset, honest, status.leader) {
                 envelope.from = leader;
             }
         }
         self.receive(&envelope);
     }
 
-    /// Delivers the entries after `prev` from one of the sample logs in `SHAPES`, and marks them
+    /// Delivers the entries after `prev` from one of the sample logs in `SAMPLE_LOGS`, and marks them
     /// all committed. The sender acts as the leader of that log's last term.
-    fn receive_log(&mut self, shape: usize, prev: usize, from: u64) {
-        let log = log_of(SHAPES[shape]).entries;
+    fn receive_log(&mut self, sample: usize, prev: usize, from: u64) {
+        let log = log_of(SAMPLE_LOGS[sample]).entries;
         let prev = prev.min(log.len() - 1);
         let last = log[log.len() - 1].position();
         let before = prev.checked_sub(1).map(|position| &log[position]);
@@ -183,26 +183,26 @@ impl Harness {
     }
 
     /// Delivers a peer's reply to one of the core's recent messages.
-    fn receive_reply(&mut self, which: usize, how: u8) {
-        let request = self.sent.iter().rev().nth(which).cloned();
+    fn receive_reply(&mut self, nth_latest: usize, reply_kind: u8) {
+        let request = self.sent.iter().rev().nth(nth_latest).cloned();
         if let Some((request, message)) =
-            request.and_then(|request| reply_to(&request, how).map(|message| (request, message)))
+            request.and_then(|request| reply_to(&request, reply_kind).map(|message| (request, message)))
         {
             self.receive(&envelope_from(request.to, request.term, message));
         }
     }
 
     /// Delivers a complete snapshot in two chunks.
-    fn receive_snapshot(&mut self, meta: SnapshotMeta, above: u64) {
+    fn receive_snapshot(&mut self, meta: SnapshotMeta, term_offset: u64) {
         let status = self.raft.status();
-        let term = Term(status.hard_state.current_term.0.saturating_add(above));
-        let from = status.leader.filter(|leader| above == 0 && *leader != n(1)).unwrap_or(n(2));
+        let term = Term(status.hard_state.current_term.0.saturating_add(term_offset));
+        let from = status.leader.filter(|leader| term_offset == 0 && *leader != n(1)).unwrap_or(n(2));
         let body = body_of(meta.last);
         let meta = SnapshotMeta { size_bytes: body.len() as u64, ..meta };
         for (offset, chunk) in [(0, body.slice(..4)), (4, body.slice(4..))] {
-            let piece =
+            let install =
                 InstallSnapshot { meta: meta.clone(), offset, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
-            self.receive(&envelope_from(from, term, Message::InstallSnapshot(piece)));
+            self.receive(&envelope_from(from, term, Message::InstallSnapshot(install)));
         }
     }
 
@@ -242,18 +242,18 @@ impl Harness {
         let status = self.raft.status();
         let commit = status.commit;
         let same_term = envelope.term == status.hard_state.current_term;
-        let here = |index: Index| match self.raft.entry(index) {
+        let local_entry = |index: Index| match self.raft.entry(index) {
             Some(entry) => Some((entry.term, entry.chain)),
             None => Some((self.base.position.term, self.base.chain)).filter(|_| index == self.base.position.index),
         };
-        let term_at = |index: Index| here(index).map(|(term, _)| term);
+        let term_at = |index: Index| local_entry(index).map(|(term, _)| term);
         let two_leaders = same_term && status.leader.is_some_and(|leader| leader != envelope.from);
         match &envelope.message {
             Message::AppendEntries(append) => {
                 let other_term =
                     |at: LogPosition| at.index <= commit && term_at(at.index).is_some_and(|term| term != at.term);
                 let other_chain = |at: LogPosition, chain: Digest| {
-                    here(at.index).is_some_and(|(term, known)| term == at.term && known != chain)
+                    local_entry(at.index).is_some_and(|(term, known)| term == at.term && known != chain)
                 };
                 let digest = append
                     .applied
@@ -267,8 +267,8 @@ impl Harness {
                         .any(|entry| other_term(entry.position()) || other_chain(entry.position(), entry.chain))
                     || append.prev_chain.is_some_and(|chain| other_chain(append.prev, chain))
             }
-            Message::InstallSnapshot(piece) => {
-                let last = piece.meta.last;
+            Message::InstallSnapshot(install) => {
+                let last = install.meta.last;
                 // Terms never decrease along a log, so a snapshot beyond the commit index cannot
                 // end in an earlier term.
                 let earlier_term = last.index > commit && term_at(commit).is_some_and(|term| term > last.term);
@@ -285,7 +285,7 @@ impl Harness {
         let was_halted = self.violated.is_some();
         self.clock_us += if input == Input::Tick { TICK_US } else { 0 };
         self.raft.step(self.clock_us, input);
-        self.take();
+        self.perform_effects();
         if let (true, false, Some(evidence)) = (applies, was_halted, &self.violated) {
             let differs = |(index, sent): &(Index, Digest)| self.digests.get(index).is_some_and(|known| known != sent);
             assert!(self.evidence.digests.iter().any(differs), "{evidence}, but no leader sent a different digest");
@@ -293,7 +293,7 @@ impl Harness {
         self.check_invariants(&before, &self.raft.status());
     }
 
-    fn take(&mut self) {
+    fn perform_effects(&mut self) {
         let Effects { sends, persist, apply, events, take_snapshot, read_chunks, replies: _ } =
             self.raft.take_effects();
         for event in events {
@@ -367,15 +367,17 @@ impl Harness {
     /// Sends the messages whose write has completed, and checks that everything they acknowledge is
     /// durable.
     fn release_sends(&mut self) {
-        let waits = self.disk.queue.front().map_or(u64::MAX, |write| write.point.number);
-        let (ready, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.outbox).into_iter().partition(|send| send.after.is_none_or(|after| after < waits));
+        let first_unsynced = self.disk.queue.front().map_or(u64::MAX, |write| write.point.number);
+        let (ready, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.outbox)
+            .into_iter()
+            .partition(|send| send.after.is_none_or(|after| after < first_unsynced));
         self.outbox = waiting;
         for Send { envelope, .. } in ready {
             assert!(!envelope.to_string().is_empty());
             self.sent.push(envelope.clone());
             let durable = self.disk.synced.hard_state;
-            // A node that has since entered a higher term no longer sends this message.
+            // Skip the checks for a message from an earlier term, because the vote and log on disk
+            // may have changed since.
             if envelope.term < durable.current_term {
                 continue;
             }
@@ -445,7 +447,8 @@ const REQUIRED_EVENTS: [&str; 11] = [
 
 #[test]
 fn core_keeps_invariants_under_arbitrary_input() {
-    let start = (0..SHAPES.len(), 0..12_usize, prop::option::of(1..4_u64), any::<bool>(), prop::bool::weighted(0.15));
+    let start =
+        (0..SAMPLE_LOGS.len(), 0..12_usize, prop::option::of(1..4_u64), any::<bool>(), prop::bool::weighted(0.15));
     let scenario = (start, prop::collection::vec(action(), 1..120));
     // The seed is fixed so that the coverage check below cannot fail by chance.
     let rng_seed = proptest::test_runner::RngSeed::Fixed(cases().into());
@@ -456,9 +459,9 @@ fn core_keeps_invariants_under_arbitrary_input() {
         ..ProptestConfig::with_cases(cases())
     };
     let coverage = RefCell::new(BTreeMap::<&str, u64>::new());
-    let ran = TestRunner::new(config).run(&scenario, |((shape, length, vote, pre_vote, quarantine), actions)| {
-        let mut harness = Harness::new(shape, length, vote, pre_vote, quarantine);
-        harness.take();
+    let ran = TestRunner::new(config).run(&scenario, |((sample, length, vote, pre_vote, quarantine), actions)| {
+        let mut harness = Harness::new(sample, length, vote, pre_vote, quarantine);
+        harness.perform_effects();
         for action in actions {
             harness.act(action);
         }
@@ -474,14 +477,14 @@ fn core_keeps_invariants_under_arbitrary_input() {
 }
 
 /// Regression tests for bugs that the fuzzer found, mostly integer overflows.
-mod found {
+mod regressions {
     use crate::raft::event::IgnoreReason;
 
     use super::*;
 
     fn assert_malformed(term: u64, message: Message) -> Harness {
         let mut harness = Harness::new(0, 6, None, true, false);
-        harness.take();
+        harness.perform_effects();
         harness.receive(&Envelope { from: n(2), to: n(1), epoch: Epoch(1), number: 1, term: Term(term), message });
         assert!(harness.event_log.contains(&IgnoreReason::Malformed.to_string()), "{}", harness.event_log);
         assert_eq!(harness.raft.current_term(), Term(5), "the message should have no effect");
@@ -515,15 +518,15 @@ mod found {
             size_bytes: body.len() as u64,
             checksum: Digest(xxh3_128(&body)),
         };
-        let piece = InstallSnapshot { meta, offset: 0, chunk: body, stream: 1, round: 1, your_epoch: Epoch(1) };
-        let mut harness = assert_malformed(5, Message::InstallSnapshot(piece));
+        let install = InstallSnapshot { meta, offset: 0, chunk: body, stream: 1, round: 1, your_epoch: Epoch(1) };
+        let mut harness = assert_malformed(5, Message::InstallSnapshot(install));
         harness.sync(9);
     }
 
     #[test]
     fn node_can_take_snapshot_while_receiving_another() {
         let mut harness = Harness::new(0, 6, None, true, false);
-        harness.take();
+        harness.perform_effects();
         let log = harness.disk.synced.entries.clone();
         let last = log[3].position();
         let term = Term(5);
@@ -538,8 +541,8 @@ mod found {
             checksum: Digest(xxh3_128(&body)),
         };
         let chunk = body.slice(..4);
-        let piece = InstallSnapshot { meta, offset: 0, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
-        harness.receive(&envelope_from(n(2), term, Message::InstallSnapshot(piece)));
+        let install = InstallSnapshot { meta, offset: 0, chunk, stream: 1, round: 1, your_epoch: Epoch(1) };
+        harness.receive(&envelope_from(n(2), term, Message::InstallSnapshot(install)));
         let append = AppendEntries {
             prev: last,
             prev_chain: Some(log[3].chain),
@@ -561,7 +564,7 @@ mod found {
     #[test]
     fn formatting_snapshot_chunk_at_maximum_offset_does_not_overflow() {
         let (meta, body) = crate::raft::tests::messages::snapshot(&[1, 1], 3);
-        let piece = InstallSnapshot {
+        let install = InstallSnapshot {
             meta,
             offset: u64::MAX,
             chunk: Bytes::from(body),
@@ -569,6 +572,6 @@ mod found {
             round: 1,
             your_epoch: Epoch(1),
         };
-        assert!(Message::InstallSnapshot(piece).to_string().contains("18446744073709551615"));
+        assert!(Message::InstallSnapshot(install).to_string().contains("18446744073709551615"));
     }
 }

@@ -15,7 +15,7 @@ use crate::raft::tests::cores::log_of;
 
 /// The entry terms of logs that other nodes might have. Logs with the same prefix of terms have
 /// identical entries in that prefix.
-pub(super) const SHAPES: [&[u64]; 4] =
+pub(super) const SAMPLE_LOGS: [&[u64]; 4] =
     [&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 8, 8], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], &[1, 1, 4, 4, 4, 7, 7], &[2, 2, 2, 9]];
 
 /// One input to the core under test.
@@ -36,7 +36,7 @@ pub(super) enum Action {
     /// A peer replies to the core's nth most recent message. The second field selects an acceptance
     /// (0) or one of several negative or partial replies.
     Reply(usize, u8),
-    /// A leader sends and commits the tail of a log. The fields are the index into `SHAPES`, the
+    /// A leader sends and commits the tail of a log. The fields are the index into `SAMPLE_LOGS`, the
     /// previous entry's index, and the sender.
     Lead(usize, usize, u64),
     /// A leader sends a complete snapshot.
@@ -61,9 +61,9 @@ fn small() -> impl Strategy<Value = u64> {
 
 fn position() -> impl Strategy<Value = LogPosition> {
     prop_oneof![
-        4 => (0..SHAPES.len(), 0..13_usize).prop_map(|(shape, index)| {
-            let index = index.min(SHAPES[shape].len());
-            index.checked_sub(1).map_or(LogPosition::ZERO, |last| LogPosition::new(index as u64, SHAPES[shape][last]))
+        4 => (0..SAMPLE_LOGS.len(), 0..13_usize).prop_map(|(sample, index)| {
+            let index = index.min(SAMPLE_LOGS[sample].len());
+            index.checked_sub(1).map_or(LogPosition::ZERO, |last| LogPosition::new(index as u64, SAMPLE_LOGS[sample][last]))
         }),
         1 => (number(), number()).prop_map(|(index, term)| LogPosition::new(index, term)),
     ]
@@ -73,14 +73,14 @@ fn digest() -> impl Strategy<Value = Digest> {
     prop_oneof![Just(Digest::default()), any::<u128>().prop_map(Digest)]
 }
 
-/// Generates an AppendEntries from one of the `SHAPES` logs, occasionally corrupted.
+/// Generates an AppendEntries from one of the `SAMPLE_LOGS` logs, occasionally corrupted.
 fn append() -> BoxedStrategy<AppendEntries> {
     let corruption = prop_oneof![10 => Just(0_u8), 1 => 1..8_u8];
-    let log = (0..SHAPES.len(), 0..12_usize, 0..6_usize, corruption, position());
+    let log = (0..SAMPLE_LOGS.len(), 0..12_usize, 0..6_usize, corruption, position());
     let rest = (small(), 0..4_u64, 0..6_u64, 0..3_u64, prop::option::weighted(0.1, (number(), digest())));
     (log, rest)
-        .prop_map(|((shape, prev, count, corruption, odd), (commit, stream, round, your_epoch, applied))| {
-            let log = log_of(SHAPES[shape]).entries;
+        .prop_map(|((sample, prev, count, corruption, arbitrary), (commit, stream, round, your_epoch, applied))| {
+            let log = log_of(SAMPLE_LOGS[sample]).entries;
             let prev = prev.min(log.len());
             let before = prev.checked_sub(1).map(|last| &log[last]);
             let mut append = AppendEntries {
@@ -96,12 +96,12 @@ fn append() -> BoxedStrategy<AppendEntries> {
             let mut entries = append.entries.to_vec();
             let last = entries.len().saturating_sub(1);
             match (corruption, entries.get_mut(last)) {
-                (1, _) => append.prev = odd,
+                (1, _) => append.prev = arbitrary,
                 (2, _) => append.prev_chain = Some(Digest(7)),
                 (3, _) => append.prev_chain = None,
                 (4, Some(entry)) => entry.chain = Digest(9),
                 (5, Some(entry)) => entry.command = Bytes::from_static(b"rot"),
-                (6, Some(entry)) => (entry.index, entry.term) = (odd.index, odd.term),
+                (6, Some(entry)) => (entry.index, entry.term) = (arbitrary.index, arbitrary.term),
                 (7, Some(_)) => {
                     // Substitute a correctly chained entry with different content.
                     let before = last.checked_sub(1).map(|position| entries[position].chain);
@@ -168,15 +168,15 @@ fn message() -> BoxedStrategy<Message> {
         3 => (0..6_u64, small(), any::<bool>(), outcome).prop_map(|(stream, round, counted, outcome)| {
             Message::AppendEntriesReply(AppendEntriesReply { stream, round, counted, outcome })
         }),
-        2 => (snapshot_meta(), 0..3_usize, number(), 0..4_u64).prop_map(|(meta, part, odd, stream)| {
+        2 => (snapshot_meta(), 0..3_usize, number(), 0..4_u64).prop_map(|(meta, part, arbitrary, stream)| {
             let body = body_of(meta.last);
             let half = body.len() / 2;
             let (offset, chunk) = match part {
                 0 => (0, body.slice(..half)),
                 1 => (half as u64, body.slice(half..)),
-                _ => (odd, body.slice(..odd.min(3) as usize)),
+                _ => (arbitrary, body.slice(..arbitrary.min(3) as usize)),
             };
-            Message::InstallSnapshot(InstallSnapshot { meta, offset, chunk, stream, round: odd, your_epoch: Epoch(1) })
+            Message::InstallSnapshot(InstallSnapshot { meta, offset, chunk, stream, round: arbitrary, your_epoch: Epoch(1) })
         }),
         1 => (position(), 0..4_u64, small(), any::<bool>(), progress).prop_map(|(last, stream, round, counted, outcome)| {
             Message::InstallSnapshotReply(InstallSnapshotReply { last, stream, round, counted, outcome })
@@ -197,15 +197,15 @@ fn message() -> BoxedStrategy<Message> {
     .boxed()
 }
 
-/// Builds a peer's reply to a message from the core. `how` is 0 for an acceptance.
-pub(super) fn reply_to(request: &Envelope, how: u8) -> Option<Message> {
-    let granted = how == 0;
+/// Builds a peer's reply to a message from the core. `reply_kind` is 0 for an acceptance.
+pub(super) fn reply_to(request: &Envelope, reply_kind: u8) -> Option<Message> {
+    let granted = reply_kind == 0;
     Some(match &request.message {
         Message::PreVote { .. } => Message::PreVoteReply { campaign_term: request.term, granted },
         Message::RequestVote { .. } | Message::TransferVote { .. } => Message::RequestVoteReply { granted },
         Message::AppendEntries(append) => {
             let verified = append.prev.index.0 + append.entries.len() as u64;
-            let outcome = match how {
+            let outcome = match reply_kind {
                 0 => AppendOutcome::Accepted { match_index: Index(verified) },
                 1 => AppendOutcome::Rejected { prev: append.prev.index, hint: LogPosition::ZERO },
                 2 => AppendOutcome::Rejected { prev: append.prev.index, hint: LogPosition::new(2, 1) },
@@ -214,30 +214,30 @@ pub(super) fn reply_to(request: &Envelope, how: u8) -> Option<Message> {
             Message::AppendEntriesReply(AppendEntriesReply {
                 stream: append.stream,
                 round: append.round,
-                counted: how != 3,
+                counted: reply_kind != 3,
                 outcome,
             })
         }
-        Message::InstallSnapshot(piece) => {
-            let next_offset = piece.offset + piece.chunk.len() as u64;
-            let outcome = match how {
-                0 if next_offset >= piece.meta.size_bytes => {
-                    SnapshotOutcome::Installed { match_index: piece.meta.last.index }
+        Message::InstallSnapshot(install) => {
+            let next_offset = install.offset + install.chunk.len() as u64;
+            let outcome = match reply_kind {
+                0 if next_offset >= install.meta.size_bytes => {
+                    SnapshotOutcome::Installed { match_index: install.meta.last.index }
                 }
                 0 => SnapshotOutcome::Continue { next_offset },
                 1 => SnapshotOutcome::Continue { next_offset: 0 },
                 _ => SnapshotOutcome::Installing,
             };
             Message::InstallSnapshotReply(InstallSnapshotReply {
-                last: piece.meta.last,
-                stream: piece.stream,
-                round: piece.round,
+                last: install.meta.last,
+                stream: install.stream,
+                round: install.round,
                 counted: true,
                 outcome,
             })
         }
         Message::ReadIndex { ticket } => {
-            Message::ReadIndexReply { ticket: *ticket, your_epoch: Epoch(1), index: Index(u64::from(how)) }
+            Message::ReadIndexReply { ticket: *ticket, your_epoch: Epoch(1), index: Index(u64::from(reply_kind)) }
         }
         Message::PreVoteReply { .. }
         | Message::RequestVoteReply { .. }
@@ -275,10 +275,10 @@ pub(super) fn action() -> BoxedStrategy<Action> {
         2 => (0..40_usize).prop_map(Action::Propose),
         1 => Just(Action::Read),
         14 => (envelope(), prop::option::weighted(0.6, prop_oneof![4 => Just(0_u64), 1 => Just(1)]))
-            .prop_map(|(envelope, above)| Action::Receive(Box::new(envelope), above)),
-        12 => (0..6_usize, prop_oneof![6 => Just(0_u8), 1 => 1..4_u8]).prop_map(|(which, how)| Action::Reply(which, how)),
-        2 => (0..SHAPES.len(), 0..8_usize, 2..4_u64).prop_map(|(shape, prev, from)| Action::Lead(shape, prev, from)),
-        1 => (snapshot_meta(), 0..2_u64).prop_map(|(meta, above)| Action::Snapshot(Box::new(meta), above)),
+            .prop_map(|(envelope, term_offset)| Action::Receive(Box::new(envelope), term_offset)),
+        12 => (0..6_usize, prop_oneof![6 => Just(0_u8), 1 => 1..4_u8]).prop_map(|(nth_latest, reply_kind)| Action::Reply(nth_latest, reply_kind)),
+        2 => (0..SAMPLE_LOGS.len(), 0..8_usize, 2..4_u64).prop_map(|(sample, prev, from)| Action::Lead(sample, prev, from)),
+        1 => (snapshot_meta(), 0..2_u64).prop_map(|(meta, term_offset)| Action::Snapshot(Box::new(meta), term_offset)),
         1 => Just(Action::Duplicate),
     ]
     .boxed()
