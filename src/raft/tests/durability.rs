@@ -8,7 +8,7 @@ use crate::raft::{
 };
 
 use crate::raft::tests::cores::{Cores, n};
-use crate::raft::tests::messages::{accepted, append, request_vote};
+use crate::raft::tests::messages::{append, request_vote};
 
 fn three_nodes(terms: &[u64]) -> Cores {
     let mut cores = Cores::with(3, |options| {
@@ -22,7 +22,7 @@ fn three_nodes(terms: &[u64]) -> Cores {
 }
 
 #[test]
-fn t01_vote_is_durable_before_reply() {
+fn vote_is_durable_before_reply() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
@@ -33,7 +33,7 @@ fn t01_vote_is_durable_before_reply() {
 }
 
 #[test]
-fn t01_repeated_vote_reply_waits_for_sync() {
+fn reply_to_duplicate_vote_request_waits_for_disk_sync() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     for _ in 0..2 {
@@ -43,7 +43,7 @@ fn t01_repeated_vote_reply_waits_for_sync() {
 }
 
 #[test]
-fn t02_term_and_vote_share_one_write() {
+fn term_and_vote_share_one_write() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
@@ -55,7 +55,7 @@ fn t02_term_and_vote_share_one_write() {
 }
 
 #[test]
-fn t03_candidate_syncs_own_vote_before_requesting_votes() {
+fn candidate_syncs_own_vote_before_requesting_votes() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.campaign(n(1));
@@ -67,7 +67,7 @@ fn t03_candidate_syncs_own_vote_before_requesting_votes() {
 }
 
 #[test]
-fn t03_single_voter_leads_after_vote_sync() {
+fn single_voter_becomes_leader_only_after_its_vote_is_durable() {
     let mut cores = Cores::new(1);
     cores.hold_disk(n(1));
     cores.campaign(n(1));
@@ -77,7 +77,7 @@ fn t03_single_voter_leads_after_vote_sync() {
 }
 
 #[test]
-fn t04_vote_request_waits_for_log_sync() {
+fn vote_request_waits_for_log_sync() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
@@ -92,7 +92,7 @@ fn t04_vote_request_waits_for_log_sync() {
 }
 
 #[test]
-fn t05_entries_are_acknowledged_after_sync() {
+fn entries_are_acknowledged_after_sync() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
@@ -105,7 +105,7 @@ fn t05_entries_are_acknowledged_after_sync() {
 }
 
 #[test]
-fn t05_heartbeat_reply_reports_only_durable_entries() {
+fn heartbeat_reply_reports_only_durable_entries() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
@@ -114,7 +114,7 @@ fn t05_heartbeat_reply_reports_only_durable_entries() {
 }
 
 #[test]
-fn t06_new_term_is_synced_before_entries_of_that_term() {
+fn new_term_is_synced_before_entries_of_that_term() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 5, append(&[1, 5], 1, 2, 0));
@@ -127,7 +127,7 @@ fn t06_new_term_is_synced_before_entries_of_that_term() {
 }
 
 #[test]
-fn t07_late_sync_does_not_make_replacement_entries_durable() {
+fn syncing_truncated_entries_does_not_mark_their_replacements_durable() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
@@ -142,7 +142,7 @@ fn t07_late_sync_does_not_make_replacement_entries_durable() {
 }
 
 #[test]
-fn t07_rewritten_entries_need_their_own_sync() {
+fn rewritten_entries_need_their_own_sync() {
     // Entry A is overwritten by B, then by A again. Completing the first write of A must not mark
     // the second copy of A as durable.
     let mut cores = three_nodes(&[1]);
@@ -160,7 +160,7 @@ fn t07_rewritten_entries_need_their_own_sync() {
 }
 
 #[test]
-fn t08_sync_completions_may_arrive_out_of_order() {
+fn sync_completions_may_arrive_out_of_order() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     for last in 2..=4 {
@@ -175,7 +175,7 @@ fn t08_sync_completions_may_arrive_out_of_order() {
 }
 
 #[test]
-fn t09_leader_counts_own_entry_toward_commit_only_after_sync() {
+fn leader_counts_own_entry_toward_commit_only_after_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -190,7 +190,7 @@ fn t09_leader_counts_own_entry_toward_commit_only_after_sync() {
 }
 
 #[test]
-fn t09_leader_commits_but_delays_apply_until_sync() {
+fn leader_commits_but_delays_apply_until_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -203,7 +203,7 @@ fn t09_leader_commits_but_delays_apply_until_sync() {
 }
 
 #[test]
-fn t09_single_voter_commits_after_sync() {
+fn single_voter_commits_after_sync() {
     let mut cores = Cores::new(1);
     cores.campaign(n(1));
     cores.hold_disk(n(1));
@@ -214,7 +214,7 @@ fn t09_single_voter_commits_after_sync() {
 }
 
 #[test]
-fn t10_restarted_leader_never_reuses_position_of_unsynced_entry() {
+fn restarted_leader_never_reuses_position_of_unsynced_entry() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -237,7 +237,7 @@ fn t10_restarted_leader_never_reuses_position_of_unsynced_entry() {
 }
 
 #[test]
-fn t11_failed_sync_withholds_messages_that_depend_on_it() {
+fn failed_sync_withholds_messages_that_depend_on_it() {
     // After a failed sync, the store is poisoned and the node halts. The core only has to hold back
     // everything that depends on the write.
     let mut cores = three_nodes(&[1]);
@@ -254,7 +254,7 @@ fn t11_failed_sync_withholds_messages_that_depend_on_it() {
 }
 
 #[test]
-fn t12_new_leader_does_not_commit_unsynced_no_op() {
+fn new_leader_does_not_commit_unsynced_no_op() {
     let mut cores = three_nodes(&[1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -262,13 +262,16 @@ fn t12_new_leader_does_not_commit_unsynced_no_op() {
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
     let write = &cores.node(n(1)).disk.queue[0];
     assert_eq!(write.entries.iter().map(crate::raft::Entry::position).collect::<Vec<_>>(), [LogPosition::new(2, 2)]);
-    cores.wire.clear();
-    cores.inject(n(2), n(1), 2, accepted(1, 0, 1));
-    assert_eq!(cores.status(n(1)).commit, Index(0));
+    cores.isolate(n(3));
+    cores.stabilize();
+    assert_eq!(cores.status(n(1)).peers[0].match_index, Index(2));
+    assert_eq!(cores.status(n(1)).commit, Index(0), "the no-op is durable only on n2");
+    cores.release_disk(n(1));
+    assert_eq!(cores.status(n(1)).commit, Index(2));
 }
 
 #[test]
-fn t13_leader_reports_follower_data_loss() {
+fn leader_reports_follower_data_loss() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -283,7 +286,7 @@ fn t13_leader_reports_follower_data_loss() {
 /// A directory restored from a backup looks intact, so only the leader knows that entries are
 /// missing.
 #[test]
-fn t13_leader_quarantines_follower_with_undetected_loss() {
+fn leader_notifies_follower_that_unknowingly_lost_entries() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -313,7 +316,7 @@ fn t13_leader_quarantines_follower_with_undetected_loss() {
 }
 
 #[test]
-fn t13_quarantined_node_neither_votes_nor_campaigns() {
+fn node_that_lost_entries_neither_votes_nor_campaigns() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.isolate(n(1));
@@ -334,7 +337,7 @@ fn t13_quarantined_node_neither_votes_nor_campaigns() {
 /// A node that lost entries may still vote if it knows where its log used to end. It must vote as
 /// it would have with the complete log.
 #[test]
-fn t13_quarantined_node_votes_as_if_log_were_complete() {
+fn node_that_knows_which_entries_it_lost_votes_as_if_it_had_them() {
     for ((index, term), grants) in [((4, 2), true), ((1, 3), true), ((3, 2), false), ((9, 1), false)] {
         let mut cores = Cores::new(3);
         cores.set_log(n(2), &[1, 1, 2, 2]);
@@ -351,7 +354,7 @@ fn t13_quarantined_node_votes_as_if_log_were_complete() {
 }
 
 #[test]
-fn t13_quarantine_ends_when_restored_log_is_durable() {
+fn quarantine_ends_when_restored_log_is_durable() {
     let mut cores = Cores::new(3);
     cores.set_log(n(2), &[1, 1, 2, 2]);
     cores.lose_exactly_from(n(2), Index(2));
@@ -368,7 +371,7 @@ fn t13_quarantine_ends_when_restored_log_is_durable() {
 /// One of two voters has lost entries and the other has the full log. The cluster recovers without
 /// an operator.
 #[test]
-fn t13_two_node_cluster_recovers_when_one_loses_entries() {
+fn two_node_cluster_recovers_when_one_loses_entries() {
     for restarts in 0..3 {
         let mut cores = Cores::new(2);
         cores.elect(n(1));
@@ -389,7 +392,7 @@ fn t13_two_node_cluster_recovers_when_one_loses_entries() {
 }
 
 #[test]
-fn t13_quarantined_follower_does_not_count_for_commit() {
+fn follower_that_lost_entries_does_not_count_toward_commit() {
     let mut cores = Cores::led_by_n1(3, &[1, 1]);
     cores.isolate(n(3));
     cores.lose_from(n(2), Index(2), true);
@@ -405,7 +408,7 @@ fn t13_quarantined_follower_does_not_count_for_commit() {
 }
 
 #[test]
-fn t13_single_voter_halts_after_data_loss() {
+fn single_voter_halts_after_data_loss() {
     let mut cores = Cores::new(1);
     cores.campaign(n(1));
     cores.observer.checker.violations_are_expected = true;
@@ -414,7 +417,7 @@ fn t13_single_voter_halts_after_data_loss() {
 }
 
 #[test]
-fn t15_restarted_node_resumes_with_commit_index_at_snapshot() {
+fn restarted_node_resumes_with_commit_index_at_snapshot() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.snapshot(n(2));
     cores.propose(n(1), "x");
@@ -429,7 +432,7 @@ fn t15_restarted_node_resumes_with_commit_index_at_snapshot() {
 }
 
 #[test]
-fn t79_leader_steps_down_on_stalled_disk() {
+fn leader_steps_down_on_stalled_disk() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.hold_disk(n(1));
@@ -452,18 +455,18 @@ fn t79_leader_steps_down_on_stalled_disk() {
 }
 
 #[test]
-fn t79_leader_stays_when_follower_disk_stalls() {
+fn leader_keeps_leading_when_follower_disk_stalls() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
     cores.run(400);
     assert!(cores.raft(n(1)).is_leader());
-    assert_eq!(cores.status(n(1)).commit, Index(2), "commits should continue (T-80)");
+    assert_eq!(cores.status(n(1)).commit, Index(2), "commits should continue");
 }
 
 #[test]
-fn t79_leader_keeps_leading_when_all_disks_stall() {
+fn leader_keeps_leading_when_all_disks_stall() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     for id in cores.ids() {

@@ -22,7 +22,7 @@ fn kinds(cores: &Cores, from: NodeId) -> Vec<MessageKind> {
 }
 
 #[test]
-fn t16_pre_vote_leaves_voter_unchanged() {
+fn pre_vote_leaves_voter_unchanged() {
     let mut cores = Cores::new(3);
     cores.tick(n(1), 10);
     let before = cores.status(n(1));
@@ -36,7 +36,7 @@ fn t16_pre_vote_leaves_voter_unchanged() {
 }
 
 #[test]
-fn t16_pre_vote_request_does_not_clear_recorded_vote() {
+fn pre_vote_request_does_not_clear_recorded_vote() {
     let mut cores = Cores::new(3);
     cores.inject(n(2), n(1), 1, request_vote(LogPosition::ZERO));
     assert!(cores.granted(n(1), n(2)));
@@ -47,7 +47,7 @@ fn t16_pre_vote_request_does_not_clear_recorded_vote() {
 }
 
 #[test]
-fn t17_pre_candidate_adopts_term_from_refusal() {
+fn pre_candidate_adopts_term_from_refusal() {
     let mut cores = Cores::new(3);
     cores.set_term(n(2), Term(9));
     cores.campaign(n(1));
@@ -64,7 +64,7 @@ fn t17_pre_candidate_adopts_term_from_refusal() {
 }
 
 #[test]
-fn t17_late_vote_refusal_does_not_depose_leader() {
+fn late_vote_refusal_does_not_depose_leader() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.stabilize();
@@ -81,7 +81,7 @@ fn t17_late_vote_refusal_does_not_depose_leader() {
 }
 
 #[test]
-fn t18_pre_vote_reply_uses_requested_term_only_when_granted() {
+fn pre_vote_reply_uses_requested_term_only_when_granted() {
     let mut cores = Cores::new(3);
     cores.set_term(n(1), Term(4));
     for (requested, term, granted) in [(7, 7, true), (5, 5, true), (4, 4, false), (2, 4, false)] {
@@ -93,7 +93,7 @@ fn t18_pre_vote_reply_uses_requested_term_only_when_granted() {
 }
 
 #[test]
-fn t19_starting_pre_vote_forgets_leader_and_earlier_votes() {
+fn starting_pre_vote_forgets_leader_and_earlier_votes() {
     let mut cores = cluster_with_leader();
     cores.isolate(n(2));
     cores.campaign(n(2));
@@ -107,7 +107,7 @@ fn t19_starting_pre_vote_forgets_leader_and_earlier_votes() {
 }
 
 #[test]
-fn t19_pre_candidates_do_not_block_each_other() {
+fn pre_candidates_do_not_block_each_other() {
     // A pre-candidate that still trusted the dead leader would refuse every other candidate forever
     // (etcd#8334).
     let mut cores = cluster_with_leader();
@@ -118,7 +118,7 @@ fn t19_pre_candidates_do_not_block_each_other() {
 }
 
 #[test]
-fn t19_leader_ignores_late_pre_vote_replies() {
+fn leader_ignores_late_pre_vote_replies() {
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::PreVote);
@@ -132,7 +132,7 @@ fn t19_leader_ignores_late_pre_vote_replies() {
 }
 
 #[test]
-fn t19_follower_grants_pre_vote_to_own_leader() {
+fn follower_grants_pre_vote_to_own_leader() {
     // The leader restarts and campaigns again. Leader stickiness must not make its followers refuse
     // the very node that they follow.
     let mut cores = cluster_with_leader();
@@ -144,7 +144,7 @@ fn t19_follower_grants_pre_vote_to_own_leader() {
 }
 
 #[test]
-fn t20_stale_leader_learns_newer_term() {
+fn stale_leader_learns_newer_term() {
     let mut cores = cluster_with_leader();
     // n3 reached a higher term behind a one-way link, and rejects its leader.
     cores.set_term(n(3), Term(6));
@@ -160,7 +160,7 @@ fn t20_stale_leader_learns_newer_term() {
 }
 
 #[test]
-fn t20_reply_to_stale_install_snapshot_carries_newer_term() {
+fn reply_to_stale_install_snapshot_carries_newer_term() {
     let mut cores = cluster_with_leader();
     cores.set_term(n(3), Term(6));
     cores.wire.clear();
@@ -183,7 +183,7 @@ fn run_with_links(cores: &mut Cores, keep: &[(u64, u64)]) -> Option<NodeId> {
 }
 
 #[test]
-fn t22_partial_partition_elects_well_connected_node() {
+fn partial_partition_elects_well_connected_node() {
     // The leader n1 can reach only n2. Nodes n2, n3 and n4 reach each other, and n5 reaches only
     // n4.
     let mut cores = Cores::new(5);
@@ -198,7 +198,7 @@ fn t22_partial_partition_elects_well_connected_node() {
 }
 
 #[test]
-fn t22_node_reaching_both_partition_sides_becomes_leader() {
+fn node_reaching_both_partition_sides_becomes_leader() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     // Only n3 can reach both sides of the partition.
@@ -208,7 +208,7 @@ fn t22_node_reaching_both_partition_sides_becomes_leader() {
 }
 
 #[test]
-fn t22_leader_that_cannot_receive_messages_steps_down() {
+fn leader_that_cannot_receive_messages_steps_down() {
     let mut cores = cluster_with_leader();
     cores.cuts.extend([(n(2), n(1)), (n(3), n(1))]);
     cores.run(100);
@@ -217,7 +217,7 @@ fn t22_leader_that_cannot_receive_messages_steps_down() {
 }
 
 #[test]
-fn t22_follower_that_cannot_receive_does_not_disrupt_leader() {
+fn follower_that_cannot_receive_does_not_disrupt_leader() {
     let mut cores = cluster_with_leader();
     cores.cuts.insert((n(1), n(3)));
     cores.run(300);
@@ -226,7 +226,7 @@ fn t22_follower_that_cannot_receive_does_not_disrupt_leader() {
 }
 
 #[test]
-fn t23_leader_without_quorum_stops_sending() {
+fn leader_without_quorum_stops_sending() {
     let mut cores = cluster_with_leader();
     let read = cores.read(n(1));
     cores.wire.clear();
@@ -241,7 +241,7 @@ fn t23_leader_without_quorum_stops_sending() {
 }
 
 #[test]
-fn t24_check_quorum_counts_leader_itself_toward_majority() {
+fn check_quorum_counts_leader_itself_toward_majority() {
     let mut cores = Cores::new(5);
     cores.elect(n(1));
     cores.crash(n(4));
@@ -254,7 +254,7 @@ fn t24_check_quorum_counts_leader_itself_toward_majority() {
 }
 
 #[test]
-fn t25_majority_is_more_than_half_for_every_cluster_size() {
+fn majority_is_more_than_half_for_every_cluster_size() {
     for (count, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4), (8, 5), (9, 5)] {
         let configuration = Configuration::first(count);
         assert_eq!(configuration.majority(), majority);
@@ -266,7 +266,7 @@ fn t25_majority_is_more_than_half_for_every_cluster_size() {
 }
 
 #[test]
-fn t25_one_two_and_four_node_clusters_commit() {
+fn one_two_and_four_node_clusters_commit() {
     for count in [1, 2, 4] {
         let mut cores = Cores::new(count);
         cores.elect(n(1));
@@ -284,7 +284,7 @@ fn t25_one_two_and_four_node_clusters_commit() {
 }
 
 #[test]
-fn t26_duplicate_votes_and_pre_votes_do_not_elect_candidate() {
+fn duplicate_votes_and_pre_votes_do_not_elect_candidate() {
     let mut cores = Cores::new(5);
     cores.campaign(n(1));
     let yes = |term| Message::PreVoteReply { campaign_term: Term(term), granted: true };
@@ -318,7 +318,7 @@ fn t26_duplicate_votes_and_pre_votes_do_not_elect_candidate() {
 }
 
 #[test]
-fn t26_votes_sent_before_voter_restarted_are_ignored() {
+fn votes_sent_before_voter_restarted_are_ignored() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|_| true);
@@ -340,7 +340,7 @@ fn t26_votes_sent_before_voter_restarted_are_ignored() {
 }
 
 #[test]
-fn t27_any_leader_message_resets_election_timer() {
+fn any_leader_message_resets_election_timer() {
     let snapshot = snapshot(&[1, 1, 1, 1, 1, 1], 3);
     for message in [
         Message::AppendEntries(append(&[1, 1], 2, 2, 0)),
@@ -357,7 +357,7 @@ fn t27_any_leader_message_resets_election_timer() {
 }
 
 #[test]
-fn t27_refused_vote_does_not_reset_election_timer() {
+fn refused_vote_does_not_reset_election_timer() {
     let mut cores = Cores::new(3);
     cores.set_log(n(1), &[1, 1]);
     cores.tick(n(1), 10);
@@ -368,7 +368,7 @@ fn t27_refused_vote_does_not_reset_election_timer() {
 }
 
 #[test]
-fn t28_no_campaign_during_snapshot_install() {
+fn node_does_not_campaign_while_installing_snapshot() {
     let snapshot = snapshot(&[1, 1, 1], 3);
     let mut cores = Cores::new(3);
     // The snapshot becomes durable, but the state machine is still being restored.
@@ -385,7 +385,7 @@ fn t28_no_campaign_during_snapshot_install() {
 }
 
 #[test]
-fn t30_rejoining_node_does_not_depose_leader() {
+fn rejoining_node_does_not_depose_leader() {
     let mut cores = cluster_with_leader();
     cores.isolate(n(3));
     cores.run(200);
@@ -399,7 +399,7 @@ fn t30_rejoining_node_does_not_depose_leader() {
 }
 
 #[test]
-fn t31_election_timeouts_vary_but_are_reproducible_from_seed() {
+fn election_timeouts_vary_but_are_reproducible_from_seed() {
     let draw = |seed| {
         let mut cores = Cores::seeded(5, seed, |options| options.pre_vote = false);
         let ids = cores.ids();
@@ -420,7 +420,7 @@ fn t31_election_timeouts_vary_but_are_reproducible_from_seed() {
 }
 
 #[test]
-fn t31_cluster_survives_a_clock_jump() {
+fn cluster_survives_a_clock_jump() {
     let mut cores = cluster_with_leader();
     cores.tick(n(2), 100_000);
     cores.stabilize();
@@ -429,7 +429,7 @@ fn t31_cluster_survives_a_clock_jump() {
 }
 
 #[test]
-fn t32_node_halts_on_seeing_two_leaders_in_one_term() {
+fn node_halts_on_seeing_two_leaders_in_one_term() {
     let mut cores = Cores::new(3);
     cores.observer.checker.violations_are_expected = true;
     cores.inject_append(n(2), n(1), 1, append(&[1], 0, 1, 0));

@@ -3,8 +3,8 @@
 use crate::raft::event::{EventKind, IgnoreReason};
 use crate::raft::message::{AppendEntries, AppendOutcome, InstallSnapshotReply, SnapshotOutcome};
 use crate::raft::{
-    Base, Batch, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, Raft, Term, Ticket,
-    TransferError,
+    Base, Batch, Cause, Digest, Entry, Envelope, Index, Input, LogPosition, Message, Outcome, READS_WAITING_MAX, Raft,
+    Term, Ticket, TransferError,
 };
 
 use crate::raft::tests::cores::{Cores, n};
@@ -85,11 +85,12 @@ fn follower_with_matching_state_keeps_running() {
     cores.inject_append(n(2), n(1), 1, sent.clone());
     cores.inject_append(n(2), n(1), 1, sent);
     assert_eq!((cores.status(n(1)).applied, cores.status(n(1)).halted), (Index(3), None));
+    assert!(!cores.node(n(1)).events.contains(&EventKind::StateDisputed { index: Index(2) }));
 }
 
 /// A node may crash after writing a snapshot but before discarding its old log (§7).
 #[test]
-fn restart_discards_log_that_lacks_snapshots_last_entry() {
+fn restart_discards_log_that_ends_before_the_snapshot() {
     let (meta, _) = snapshot(&[1, 1, 2], 3);
     let cores = three_nodes(&[1, 1]);
     let mut recovered = cores.node(n(1)).disk.synced.recovered(None);
@@ -104,7 +105,7 @@ fn restart_discards_log_that_lacks_snapshots_last_entry() {
 /// Log Matching (§5.3): an index and term identify one log prefix. This test simulates two leaders
 /// of the same term that wrote different entries.
 #[test]
-fn uncorrupted_node_halts_on_log_matching_violation() {
+fn node_with_intact_log_halts_on_log_matching_violation() {
     let rewrite = |append: AppendEntries| {
         with_entries(&append, |entries| {
             let mut before = Digest::default();
@@ -192,13 +193,18 @@ fn leader_ignores_reply_to_heartbeat_round_it_never_sent() {
 
 #[test]
 fn read_is_aborted_when_queue_is_full() {
-    let mut cores = three_nodes(&[1]);
-    let mut raft = cores.node_mut(n(1)).raft.take().unwrap();
-    for ticket in 1..=65_537 {
-        raft.step(0, Input::Read(Ticket(ticket)));
+    let cores = Cores::led_by_n1(3, &[1]);
+    let limit = READS_WAITING_MAX as u64;
+    // No messages are delivered, so reads stay pending on both the leader and the follower.
+    for id in [n(1), n(2)] {
+        let mut raft = cores.raft(id).clone();
+        for ticket in 1..=limit + 1 {
+            raft.step(0, Input::Read(Ticket(ticket)));
+        }
+        let aborted = (Ticket(limit + 1), Outcome::ReadAborted { leader: Some(n(1)) });
+        assert_eq!(raft.take_effects().replies, [aborted], "{id} should abort only the read over the limit");
+        assert_eq!(raft.status().pending_reads, READS_WAITING_MAX, "{id}");
     }
-    let replies = raft.take_effects().replies;
-    assert_eq!(replies.last(), Some(&(Ticket(65_537), Outcome::ReadAborted { leader: None })));
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn lease_read(cores: &mut Cores) -> Option<Outcome> {
 }
 
 #[test]
-fn t51_leader_serves_reads_until_lease_expires() {
+fn leader_serves_reads_until_lease_expires() {
     let mut cores = cluster_with_leader();
     cores.isolate(n(1));
     assert_eq!(lease_read(&mut cores), Some(Outcome::ReadReady(Index(2))));
@@ -46,7 +46,7 @@ fn t51_leader_serves_reads_until_lease_expires() {
 }
 
 #[test]
-fn t51_suspended_leader_loses_its_lease() {
+fn suspended_leader_loses_its_lease() {
     let mut cores = cluster_with_leader();
     cores.isolate(n(1));
     // Advance the clock without a tick, so that the read is the first input with the new time.
@@ -55,7 +55,7 @@ fn t51_suspended_leader_loses_its_lease() {
 }
 
 #[test]
-fn t51_lease_starts_when_heartbeat_is_sent() {
+fn lease_starts_when_heartbeat_is_sent() {
     let mut cores = cluster_with_leader();
     let before = cores.raft(n(1)).lease_until_us();
     cores.tick(n(1), 5);
@@ -68,7 +68,7 @@ fn t51_lease_starts_when_heartbeat_is_sent() {
 }
 
 #[test]
-fn t51_leadership_transfer_voids_lease() {
+fn leadership_transfer_voids_lease() {
     let mut cores = cluster_with_leader();
     cores.cuts.insert((n(1), n(2)));
     cores.transfer(n(1), Some(n(2)));
@@ -83,7 +83,7 @@ fn t51_leadership_transfer_voids_lease() {
 }
 
 #[test]
-fn t51_restarted_voter_honors_earlier_lease() {
+fn restarted_node_refuses_votes_until_leader_lease_expires() {
     let mut cores = cluster_with_leader();
     cores.isolate(n(1));
     cores.crash(n(2));
@@ -101,7 +101,7 @@ fn t51_restarted_voter_honors_earlier_lease() {
 }
 
 #[test]
-fn t51_overdue_ticks_do_not_make_follower_break_leader_lease() {
+fn overdue_ticks_do_not_make_follower_break_leader_lease() {
     let mut cores = cluster_with_leader();
     // n2 was paused. On resuming, it handles a new heartbeat before its overdue tick.
     cores.node_mut(n(2)).clock_us += 5 * TICK_US;
@@ -117,7 +117,7 @@ fn t51_overdue_ticks_do_not_make_follower_break_leader_lease() {
 }
 
 #[test]
-fn f21_resumed_follower_does_not_campaign_immediately() {
+fn resumed_follower_does_not_campaign_immediately() {
     let mut cores = cluster_with_leader();
     let before = cores.node(n(2)).events.len();
     cores.node_mut(n(2)).clock_us += 60_000_000;

@@ -4,6 +4,7 @@ use crate::raft::event::{EventKind, StepDownReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, Message, NodeId, Options, Outcome, Role, Ticket};
 
 use crate::raft::tests::cores::{Cores, n};
+use crate::raft::tests::messages::accepted;
 
 fn add(node: u64) -> MemberChange {
     MemberChange::Add { node: n(node), address: String::new() }
@@ -48,7 +49,7 @@ fn voters(cores: &Cores, id: u64) -> Vec<NodeId> {
 }
 
 #[test]
-fn learner_replicates_but_does_not_count() {
+fn learner_receives_entries_but_does_not_count_toward_quorum() {
     let mut cores = cluster_with_leader(2);
     add_learner(&mut cores, 3);
     // With one of the two voters isolated, the learner must not complete a majority.
@@ -82,7 +83,7 @@ fn voters_change_through_joint_configuration() {
 }
 
 #[test]
-fn t53_new_leader_refuses_membership_changes_before_first_commit() {
+fn new_leader_refuses_membership_changes_before_first_commit() {
     let mut cores = Cores::new(3);
     cores.campaign(n(1));
     cores.deliver_where(|message| matches!(message.message, Message::PreVote { .. }));
@@ -98,7 +99,7 @@ fn t53_new_leader_refuses_membership_changes_before_first_commit() {
 }
 
 #[test]
-fn t54_membership_change_is_refused_while_another_is_uncommitted() {
+fn membership_change_is_refused_while_another_is_uncommitted() {
     let mut cores = cluster_with_leader(3);
     cores.isolate(n(1));
     let first = cores.change_members(n(1), [add(4)]);
@@ -113,7 +114,7 @@ fn t54_membership_change_is_refused_while_another_is_uncommitted() {
 }
 
 #[test]
-fn t55_joint_configuration_needs_both_majorities() {
+fn joint_configuration_needs_both_majorities() {
     let mut cores = cluster_with_leader(3);
     for id in [4, 5, 6] {
         add_learner(&mut cores, id);
@@ -137,7 +138,7 @@ fn t55_joint_configuration_needs_both_majorities() {
 }
 
 #[test]
-fn t55_next_leader_leaves_joint_configuration() {
+fn new_leader_completes_interrupted_membership_change() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.change_members(n(1), [promote(4), remove(1)]);
@@ -158,7 +159,7 @@ fn t55_next_leader_leaves_joint_configuration() {
 }
 
 #[test]
-fn t56_truncation_restores_previous_configuration() {
+fn truncation_restores_previous_configuration() {
     let mut cores = cluster_with_leader(3);
     cores.isolate(n(1));
     cores.change_members(n(1), [remove(2)]);
@@ -172,7 +173,7 @@ fn t56_truncation_restores_previous_configuration() {
 }
 
 #[test]
-fn t56_snapshot_stores_configuration_as_of_its_last_entry() {
+fn snapshot_stores_configuration_as_of_its_last_entry() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(1));
@@ -187,8 +188,9 @@ fn t56_snapshot_stores_configuration_as_of_its_last_entry() {
 }
 
 #[test]
-fn t57_new_node_learns_members_from_snapshot() {
-    let mut cores = cluster_with_leader(3);
+fn new_node_learns_members_from_snapshot() {
+    let mut cores = Cores::with(3, |options| options.keep_entries = 0);
+    cores.elect(n(1));
     add_learner(&mut cores, 4);
     cores.change_members(n(1), [remove(3)]);
     cores.run(10);
@@ -196,17 +198,22 @@ fn t57_new_node_learns_members_from_snapshot() {
         cores.propose(n(1), "a");
         cores.run(2);
     }
-    cores.snapshot(n(1));
+    // Compact the entry that adds n5 before n5 can receive it.
     cores.join(&Options::new(n(5), Configuration::unknown()));
+    cores.isolate(n(5));
     cores.change_members(n(1), [add(5)]);
     cores.run(30);
+    cores.snapshot(n(1));
+    cores.heal();
+    cores.run(30);
+    assert_eq!(cores.status(n(5)).snapshot, cores.status(n(1)).last.index, "n5 should receive only a snapshot");
     let configuration = cores.status(n(5)).configuration;
     assert_eq!((configuration.voters(), configuration.learners()), (&ids([1, 2])[..], &ids([4, 5])[..]));
     assert!(configuration.has_removed(n(3)));
 }
 
 #[test]
-fn t58_leader_removing_itself_leads_until_removal_commits() {
+fn leader_removing_itself_leads_until_removal_commits() {
     let mut cores = cluster_with_leader(3);
     let ticket = cores.change_members(n(1), [remove(1)]);
     assert!(cores.raft(n(1)).is_leader(), "the removal is not committed yet");
@@ -230,7 +237,7 @@ fn t58_leader_removing_itself_leads_until_removal_commits() {
 }
 
 #[test]
-fn t59_promotion_waits_for_learner_catch_up() {
+fn promotion_waits_for_learner_catch_up() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.cuts.insert((n(1), n(4)));
@@ -249,7 +256,7 @@ fn t59_promotion_waits_for_learner_catch_up() {
 }
 
 #[test]
-fn t59_crashed_learner_does_not_block_membership_changes() {
+fn crashed_learner_does_not_block_membership_changes() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.crash(n(4));
@@ -262,7 +269,7 @@ fn t59_crashed_learner_does_not_block_membership_changes() {
 }
 
 #[test]
-fn t60_removing_crashed_voter_shrinks_quorum() {
+fn removing_crashed_voter_shrinks_quorum() {
     let mut cores = cluster_with_leader(4);
     cores.crash(n(4));
     cores.change_members(n(1), [remove(4)]);
@@ -278,7 +285,7 @@ fn t60_removing_crashed_voter_shrinks_quorum() {
 }
 
 #[test]
-fn t14_node_ids_are_never_reused() {
+fn node_ids_are_never_reused() {
     let mut cores = cluster_with_leader(3);
     let ticket = cores.change_members(n(1), [add(3)]);
     assert_eq!(refusal(&cores, ticket), Some(&ChangeRefusal::UsedId { next: n(4) }));
@@ -289,7 +296,7 @@ fn t14_node_ids_are_never_reused() {
 }
 
 #[test]
-fn t29_node_votes_for_candidate_missing_from_its_configuration() {
+fn node_votes_for_candidate_missing_from_its_configuration() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
     cores.isolate(n(3));
@@ -305,7 +312,7 @@ fn t29_node_votes_for_candidate_missing_from_its_configuration() {
 }
 
 #[test]
-fn t30_removed_node_is_notified_and_stays_quiet() {
+fn removed_node_is_notified_and_stays_quiet() {
     let mut cores = cluster_with_leader(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);
@@ -333,6 +340,7 @@ fn late_reply_from_removed_node_is_ignored() {
     cores.run(80);
     let term = cores.status(n(1)).hard_state.current_term;
     cores.inject(n(3), n(1), term.0 + 1, Message::RequestVoteReply { granted: false });
+    cores.inject(n(3), n(1), term.0 + 1, accepted(1, 0, 1));
     assert_eq!(cores.status(n(1)).hard_state.current_term, term);
     assert_eq!(cores.leader(), Some(n(1)));
 }
@@ -345,6 +353,7 @@ fn removed_node_rediscovers_its_removal_after_restart() {
     cores.run(1);
     let last = cores.status(n(3)).last;
     assert!(cores.status(n(3)).configuration.has_removed(n(3)) || last < cores.status(n(1)).last);
+    cores.node_mut(n(3)).events.clear();
     cores.restart(n(3));
     cores.run(80);
     assert!(cores.node(n(3)).events.iter().any(|event| matches!(event, EventKind::Removed { .. })));
@@ -436,7 +445,7 @@ fn learner_removed_while_offline_discovers_its_removal() {
 }
 
 #[test]
-fn quarantined_node_removed_while_offline_discovers_its_removal() {
+fn node_with_damaged_log_discovers_it_was_removed_while_offline() {
     let mut cores = cluster_with_leader(3);
     cores.crash(n(3));
     cores.change_members(n(1), [remove(3)]);

@@ -218,7 +218,7 @@ fn higher_term_converts_node_to_follower() {
         for lead in [false, true] {
             if lead && matches!(message, Message::RequestVoteReply { .. }) {
                 // The one exception: a leader ignores late vote replies (see
-                // `t17_late_vote_refusal_does_not_depose_leader`).
+                // `late_vote_refusal_does_not_depose_leader`).
                 continue;
             }
             let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
@@ -386,7 +386,9 @@ fn leader_sends_entries_from_next_index() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     assert_eq!(cores.status(n(1)).peers[0].next_index, Index(3));
     cores.propose(n(1), "x");
-    let Message::AppendEntries(sent) = cores.take_one_sent(n(1), n(2)).message else { panic!() };
+    let Message::AppendEntries(sent) = cores.take_one_sent(n(1), n(2)).message else {
+        panic!("expected an AppendEntries")
+    };
     assert_eq!(sent.prev, LogPosition::new(2, 2));
     assert_eq!(sent.entries.iter().map(crate::raft::Entry::position).collect::<Vec<_>>(), [LogPosition::new(3, 2)]);
     assert_eq!(sent.commit, Index(2));

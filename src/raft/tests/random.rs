@@ -219,10 +219,14 @@ fn heal(cores: &mut Cores) {
         assert!(status.applied >= position.index, "liveness: {id} did not apply {position}: {status:?}");
         assert!(!status.quarantined, "liveness: {id} is still in quarantine: {status:?}");
         assert!(status.role == Role::Leader || status.leader == Some(leader), "liveness: {status:?}");
-        assert_eq!(status.uncommitted_bytes, 0, "T-46: {status:?}");
+        assert_eq!(status.uncommitted_bytes, 0, "uncommitted bytes should return to zero: {status:?}");
         assert_eq!(status.pending_reads, 0, "liveness: reads wait forever: {status:?}");
         for peer in status.peers {
-            assert_eq!((peer.in_flight_messages, peer.in_flight_bytes), (0, 0), "T-40: {peer:?}");
+            assert_eq!(
+                (peer.in_flight_messages, peer.in_flight_bytes),
+                (0, 0),
+                "nothing should remain in flight: {peer:?}"
+            );
         }
     }
     let states: BTreeSet<_> = cores.nodes.values().map(|node| (node.machine.applied, node.machine.digest.0)).collect();

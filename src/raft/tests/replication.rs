@@ -51,7 +51,7 @@ fn ignored(cores: &Cores, why: IgnoreReason) -> usize {
 }
 
 #[test]
-fn t33_only_current_term_entries_commit_by_counting_replicas() {
+fn only_current_term_entries_commit_by_counting_replicas() {
     let mut cores = just_elected(3, &[1, 1]);
     for follower in [2, 3] {
         cores.inject(n(follower), n(1), 2, accepted(1, 0, 2));
@@ -64,7 +64,7 @@ fn t33_only_current_term_entries_commit_by_counting_replicas() {
 }
 
 #[test]
-fn t34_follower_commits_only_verified_entries() {
+fn follower_commits_only_entries_known_to_match_leader() {
     let mut cores = three_nodes(&[1, 1, 1]);
     // Entries 2 and 3 are from an earlier leader. The new leader has committed different entries at
     // those indexes.
@@ -76,7 +76,7 @@ fn t34_follower_commits_only_verified_entries() {
 }
 
 #[test]
-fn t35_follower_acknowledges_no_entries_beyond_the_request() {
+fn follower_acknowledges_no_entries_beyond_the_request() {
     let mut cores = three_nodes(&[1, 1, 1]);
     cores.inject_append(n(2), n(1), 2, append(&[1, 2, 2], 1, 1, 0));
     assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(1) });
@@ -86,7 +86,7 @@ fn t35_follower_acknowledges_no_entries_beyond_the_request() {
 }
 
 #[test]
-fn t36_delayed_append_does_not_truncate_log() {
+fn delayed_append_does_not_truncate_log() {
     let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1, 1], 1, 4, 0));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1], 1, 2, 0));
@@ -95,7 +95,7 @@ fn t36_delayed_append_does_not_truncate_log() {
 }
 
 #[test]
-fn t36_only_conflicting_entries_are_truncated() {
+fn only_conflicting_entries_are_truncated() {
     let mut cores = three_nodes(&[1, 1, 2, 2, 2]);
     cores.inject_append(n(2), n(1), 3, append(&[1, 1, 2, 3], 1, 4, 0));
     assert_eq!(cores.terms(n(1)), [1, 1, 2, 3]);
@@ -103,7 +103,7 @@ fn t36_only_conflicting_entries_are_truncated() {
 }
 
 #[test]
-fn t36_conflict_with_committed_entry_halts_node() {
+fn conflict_with_committed_entry_halts_node() {
     for (terms, prev, last) in [(&[1, 2, 2][..], 1, 3), (&[1, 2, 2], 2, 3)] {
         let mut cores = three_nodes(&[1]);
         cores.observer.checker.violations_are_expected = true;
@@ -116,7 +116,7 @@ fn t36_conflict_with_committed_entry_halts_node() {
 }
 
 #[test]
-fn t37_heartbeat_detects_and_repairs_lost_entries() {
+fn heartbeat_detects_and_repairs_lost_entries() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.run(10);
     // n3 loses entries without its store noticing. The next heartbeat detects the loss.
@@ -130,7 +130,7 @@ fn t37_heartbeat_detects_and_repairs_lost_entries() {
 }
 
 #[test]
-fn t37_heartbeat_does_not_commit_missing_entries() {
+fn heartbeat_does_not_commit_missing_entries() {
     let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 3, 3, 3));
     assert_eq!(cores.status(n(1)).commit, Index(0));
@@ -138,7 +138,7 @@ fn t37_heartbeat_does_not_commit_missing_entries() {
 }
 
 #[test]
-fn t38_reordered_replies_never_lower_match_index() {
+fn reordered_replies_never_lower_match_index() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..4 {
         cores.propose(n(1), "x");
@@ -157,7 +157,7 @@ fn t38_reordered_replies_never_lower_match_index() {
 }
 
 #[test]
-fn t38_leader_ignores_stale_append_entries_rejection() {
+fn leader_ignores_stale_append_entries_rejection() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();
@@ -174,7 +174,7 @@ fn t38_leader_ignores_stale_append_entries_rejection() {
 }
 
 #[test]
-fn t38_one_lost_append_rewinds_next_index_only_once() {
+fn one_lost_append_rewinds_next_index_only_once() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..6 {
         cores.propose(n(1), "x");
@@ -193,7 +193,7 @@ fn t38_one_lost_append_rewinds_next_index_only_once() {
 }
 
 #[test]
-fn t38_leader_ignores_append_replies_with_impossible_values() {
+fn leader_ignores_append_replies_with_impossible_values() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.inject(n(2), n(1), 2, accepted(2, 0, 77));
     cores.inject(n(2), n(1), 2, accepted(2, 999, 2));
@@ -241,7 +241,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn t39_finding_log_match_takes_one_probe_per_term_at_most((leader, follower) in two_logs()) {
+    fn finding_log_match_takes_one_probe_per_term_at_most((leader, follower) in two_logs()) {
         let mut cores = cluster_with_logs(&[&leader, &follower, &leader]);
         let seen = leader.last().max(follower.last()).copied().unwrap_or(0);
         cores.set_term(n(1), Term(seen));
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn t43_majority_match_index_equals_brute_force_result(reached in prop::collection::vec(0_u64..20, 1..10)) {
+    fn majority_match_index_equals_brute_force_result(reached in prop::collection::vec(0_u64..20, 1..10)) {
         let configuration = Configuration::first(reached.len() as u64);
         let index = configuration.reached_by_majority(|voter| Index(reached[voter.0 as usize - 1]));
         let best = (0..=20).rev().find(|index| 2 * reached.iter().filter(|at| *at >= index).count() > reached.len());
@@ -271,7 +271,7 @@ proptest! {
 }
 
 #[test]
-fn t39_leader_detects_empty_follower_log_with_one_probe() {
+fn leader_detects_empty_follower_log_with_one_probe() {
     let mut cores = cluster_with_logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
     cores.elect(n(1));
     let probes = |cores: &Cores, id| {
@@ -283,7 +283,7 @@ fn t39_leader_detects_empty_follower_log_with_one_probe() {
 }
 
 #[test]
-fn t39_leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
+fn leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
     let mut cores = cluster_with_logs(&[&[1, 2, 3, 4], &[], &[1]]);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -296,7 +296,7 @@ fn t39_leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
 }
 
 #[test]
-fn t40_replication_mode_change_clears_in_flight_messages() {
+fn replication_mode_change_clears_in_flight_messages() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..5 {
         cores.propose(n(1), "0123456789");
@@ -322,7 +322,7 @@ fn t40_replication_mode_change_clears_in_flight_messages() {
 }
 
 #[test]
-fn t40_full_replication_window_does_not_block_heartbeats() {
+fn full_replication_window_does_not_block_heartbeats() {
     let mut cores = Cores::with(3, |options| options.window_messages = 2);
     cores.elect(n(1));
     cores.hold_disk(n(2));
@@ -339,7 +339,7 @@ fn t40_full_replication_window_does_not_block_heartbeats() {
 }
 
 #[test]
-fn t40_entry_larger_than_replication_window_is_sent_alone() {
+fn entry_larger_than_replication_window_is_sent_alone() {
     let mut cores = Cores::with(3, |options| {
         options.window_bytes = 100;
         options.append_bytes_max = 100;
@@ -355,7 +355,7 @@ fn t40_entry_larger_than_replication_window_is_sent_alone() {
 }
 
 #[test]
-fn t40_heartbeat_reply_switches_follower_from_probing_to_replicating() {
+fn heartbeat_reply_switches_follower_from_probing_to_replicating() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     cores.cuts.insert((n(2), n(1)));
@@ -367,7 +367,7 @@ fn t40_heartbeat_reply_switches_follower_from_probing_to_replicating() {
 }
 
 #[test]
-fn t41_malformed_entries_are_ignored() {
+fn malformed_entries_are_ignored() {
     let good = append(&[1, 1, 2, 2], 1, 4, 0);
     let gap = with_entries(&good, |entries| drop(entries.remove(1)));
     let far = with_entries(&good, |entries| drop(entries.remove(0)));
@@ -386,7 +386,7 @@ fn t41_malformed_entries_are_ignored() {
 }
 
 #[test]
-fn t41_corrupt_entry_is_not_stored() {
+fn corrupt_entry_is_not_stored() {
     let mut cores = three_nodes(&[1]);
     let corrupt = with_entries(&append(&[1, 1, 1], 1, 3, 3), |entries| entries[1].command = "other".into());
     cores.inject_append(n(2), n(1), 1, corrupt);
@@ -397,7 +397,7 @@ fn t41_corrupt_entry_is_not_stored() {
 }
 
 #[test]
-fn t42_follower_accepts_append_whose_previous_entry_is_compacted() {
+fn follower_accepts_append_whose_previous_entry_is_compacted() {
     for prev in 0..=4 {
         let mut cores = three_nodes(&[1]);
         cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 4));
@@ -414,7 +414,7 @@ fn t42_follower_accepts_append_whose_previous_entry_is_compacted() {
 }
 
 #[test]
-fn t44_reply_delayed_by_disk_keeps_its_original_term() {
+fn reply_delayed_by_disk_keeps_its_original_term() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
@@ -433,7 +433,7 @@ fn t44_reply_delayed_by_disk_keeps_its_original_term() {
 }
 
 #[test]
-fn t45_raft_core_is_deterministic_for_identical_inputs() {
+fn raft_core_is_deterministic_for_identical_inputs() {
     let run = || {
         let mut cores = Cores::seeded(3, 5, |_| {});
         cores.run(40);
@@ -453,7 +453,7 @@ fn t45_raft_core_is_deterministic_for_identical_inputs() {
 }
 
 #[test]
-fn t46_uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
+fn uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
     let mut cores = Cores::with(3, |options| options.uncommitted_bytes_max = 100);
     cores.elect(n(1));
     cores.isolate(n(1));
@@ -479,7 +479,7 @@ fn t46_uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
 }
 
 #[test]
-fn t46_new_leader_counts_inherited_uncommitted_bytes() {
+fn new_leader_counts_inherited_uncommitted_bytes() {
     let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -491,7 +491,7 @@ fn t46_new_leader_counts_inherited_uncommitted_bytes() {
 }
 
 #[test]
-fn t47_batched_apply_passes_each_entry_to_state_machine_once() {
+fn batched_apply_passes_each_entry_to_state_machine_once() {
     let mut cores = Cores::with(3, |options| options.apply_bytes_max = 100);
     cores.elect(n(1));
     cores.hold_machine(n(1));
@@ -508,7 +508,7 @@ fn t47_batched_apply_passes_each_entry_to_state_machine_once() {
 }
 
 #[test]
-fn quarantined_follower_reply_advances_match_index_but_not_commit() {
+fn ack_from_follower_with_damaged_log_advances_match_index_but_not_commit() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);

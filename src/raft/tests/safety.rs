@@ -35,7 +35,7 @@ impl SafetyChecker {
     /// every node.
     pub(crate) fn appended(&mut self, entry: &Entry) {
         let known = *self.chains.entry(key(entry.position())).or_insert(entry.chain);
-        assert_eq!(known, entry.chain, "Log Matching: two entries are {} (T-10)", entry.position());
+        assert_eq!(known, entry.chain, "Log Matching: two entries are {}", entry.position());
     }
 
     pub(crate) fn applied(&mut self, id: NodeId, index: Index, digest: Digest) {
@@ -117,7 +117,7 @@ impl SafetyChecker {
             let now = raft.status().configuration;
             let is_durable = is_on_majority(then) || (then.index() < index && is_on_majority(&now));
             assert!(is_durable, "{id} commits {index}, which is not durable on a majority of {then}");
-            assert_eq!(entry.term, term, "T-33: {id} commits entry {} by counting in term {term}", entry.position());
+            assert_eq!(entry.term, term, "{id} commits entry {} by counting in term {term}", entry.position());
         }
     }
 
@@ -137,7 +137,7 @@ impl SafetyChecker {
         if let Message::AppendEntries(append) = message {
             let mut before = append.prev.index;
             for entry in &append.entries {
-                assert_eq!(entry.index, before.next(), "T-41: {from} sends entries with a gap: {envelope}");
+                assert_eq!(entry.index, before.next(), "{from} sends entries with a gap: {envelope}");
                 before = entry.index;
             }
         }
@@ -145,7 +145,7 @@ impl SafetyChecker {
             Message::RequestVote { last } => {
                 assert!(
                     durable.current_term > *term || *last <= disk.last(),
-                    "T-04: {from} asks for votes with {last}, durable is {}",
+                    "{from} asks for votes with {last}, durable is {}",
                     disk.last()
                 );
                 Some(*from)
@@ -156,7 +156,7 @@ impl SafetyChecker {
         if let Some(candidate) = vote {
             assert!(
                 durable.current_term > *term || durable.voted_for == Some(candidate),
-                "T-01: {from} votes for {candidate} in term {term}, durable is {durable:?}"
+                "{from} votes for {candidate} in term {term}, durable is {durable:?}"
             );
             let known = *self.votes.entry((*from, *term)).or_insert(candidate);
             assert_eq!(known, candidate, "{from} votes twice in term {term}");
@@ -177,7 +177,7 @@ impl SafetyChecker {
         if let Some(index) = acknowledged {
             assert!(
                 durable.current_term > *term || index <= disk.last().index,
-                "T-05: {from} acknowledges {index}, durable is {}",
+                "{from} acknowledges {index}, durable is {}",
                 disk.last()
             );
         }

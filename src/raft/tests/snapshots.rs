@@ -53,7 +53,7 @@ fn installed(event: &EventKind) -> bool {
 // Reads.
 
 #[test]
-fn t48_read_waits_for_commit_in_current_term() {
+fn read_waits_for_commit_in_current_term() {
     let mut cores = three_nodes(&[1, 1]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
@@ -79,7 +79,7 @@ fn t48_read_waits_for_commit_in_current_term() {
 }
 
 #[test]
-fn t49_heartbeat_sent_before_a_read_does_not_confirm_it() {
+fn heartbeat_sent_before_a_read_does_not_confirm_it() {
     mutants::activate_from_env();
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.tick(n(1), 5);
@@ -96,7 +96,7 @@ fn t49_heartbeat_sent_before_a_read_does_not_confirm_it() {
 }
 
 #[test]
-fn t49_duplicate_heartbeat_replies_do_not_confirm_read() {
+fn duplicate_heartbeat_replies_do_not_confirm_read() {
     let mut cores = Cores::led_by_n1(5, &[1]);
     let read = cores.read(n(1));
     cores.deliver_where(|message| message.to == n(2));
@@ -111,7 +111,7 @@ fn t49_duplicate_heartbeat_replies_do_not_confirm_read() {
 }
 
 #[test]
-fn t49_leader_answers_two_followers_using_same_read_id() {
+fn leader_answers_two_followers_using_same_read_id() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.inject(n(2), n(1), 2, read_index(7));
     cores.inject(n(3), n(1), 2, read_index(7));
@@ -125,7 +125,7 @@ fn t49_leader_answers_two_followers_using_same_read_id() {
 }
 
 #[test]
-fn t50_read_waits_until_read_index_is_applied() {
+fn read_waits_until_read_index_is_applied() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_machine(n(1));
     cores.propose(n(1), "x");
@@ -139,7 +139,7 @@ fn t50_read_waits_until_read_index_is_applied() {
 }
 
 #[test]
-fn t50_follower_reads_at_leader_commit_index() {
+fn follower_reads_at_leader_commit_index() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.propose(n(1), "x");
     cores.deliver_where(|message| message.to == n(3));
@@ -151,7 +151,7 @@ fn t50_follower_reads_at_leader_commit_index() {
 }
 
 #[test]
-fn t50_leader_loss_aborts_reads_and_t52_none_hangs() {
+fn losing_the_leader_aborts_local_and_forwarded_reads() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let own = cores.read(n(1));
@@ -165,7 +165,7 @@ fn t50_leader_loss_aborts_reads_and_t52_none_hangs() {
 }
 
 #[test]
-fn t52_lost_forwarded_reads_expire_oldest_first() {
+fn lost_forwarded_reads_expire_oldest_first() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     // The caller chooses the tickets, so they need not increase.
@@ -184,7 +184,7 @@ fn t52_lost_forwarded_reads_expire_oldest_first() {
 // Snapshots.
 
 #[test]
-fn t62_conflicting_snapshot_discards_whole_log() {
+fn conflicting_snapshot_discards_whole_log() {
     // The leader's log has terms 1 1 2. The follower's has only term 1, so the two conflict at
     // index 3.
     let snapshot = snapshot(&[1, 1, 2], 3);
@@ -197,7 +197,7 @@ fn t62_conflicting_snapshot_discards_whole_log() {
 }
 
 #[test]
-fn t62_snapshot_matching_the_log_keeps_later_entries() {
+fn snapshot_matching_the_log_keeps_later_entries() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three_nodes(&[1, 1, 2, 2, 2]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 3));
@@ -207,7 +207,7 @@ fn t62_snapshot_matching_the_log_keeps_later_entries() {
 }
 
 #[test]
-fn t62_snapshot_of_committed_entries_is_acknowledged_without_installing() {
+fn snapshot_of_committed_entries_is_acknowledged_without_installing() {
     let snapshot = snapshot(&[1, 1], 3);
     let mut cores = three_nodes(&[1]);
     cores.inject_append(n(2), n(1), 1, append(&[1; 4], 1, 4, 3));
@@ -220,7 +220,7 @@ fn t62_snapshot_of_committed_entries_is_acknowledged_without_installing() {
 }
 
 #[test]
-fn t62_snapshot_conflicting_with_committed_entry_halts_node() {
+fn snapshot_conflicting_with_committed_entry_halts_node() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three_nodes(&[1]);
     cores.observer.checker.violations_are_expected = true;
@@ -231,7 +231,7 @@ fn t62_snapshot_conflicting_with_committed_entry_halts_node() {
 }
 
 #[test]
-fn t63_snapshot_install_is_atomic() {
+fn snapshot_install_is_atomic() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     for crash in [false, true] {
         let mut cores = three_nodes(&[1, 1, 1, 1, 1, 1]);
@@ -256,7 +256,7 @@ fn t63_snapshot_install_is_atomic() {
 }
 
 #[test]
-fn t63_synced_snapshot_survives_crash_before_install_finishes() {
+fn synced_snapshot_survives_crash_before_install_finishes() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three_nodes(&[1, 1, 1, 1]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&snapshot, 0, 8));
@@ -276,7 +276,7 @@ fn t63_synced_snapshot_survives_crash_before_install_finishes() {
 }
 
 #[test]
-fn t64_snapshot_is_acknowledged_after_durable_install() {
+fn snapshot_is_acknowledged_after_durable_install() {
     let mut cores = cluster_needing_snapshot();
     cores.hold_disk(n(3));
     cores.run(20);
@@ -288,7 +288,7 @@ fn t64_snapshot_is_acknowledged_after_durable_install() {
 }
 
 #[test]
-fn t64_newer_snapshot_waits_until_current_install_finishes() {
+fn newer_snapshot_waits_until_current_install_finishes() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2, 2], 3);
     let mut cores = three_nodes(&[]);
@@ -303,7 +303,7 @@ fn t64_newer_snapshot_waits_until_current_install_finishes() {
 }
 
 #[test]
-fn t65_snapshot_transfer_survives_loss_and_restart() {
+fn snapshot_transfer_survives_loss_and_restart() {
     let mut cores = cluster_needing_snapshot();
     cores.tick(n(1), 5);
     // Exchange messages until n3 has rejected a heartbeat and received the first chunk.
@@ -328,7 +328,7 @@ fn t65_snapshot_transfer_survives_loss_and_restart() {
         cores.stabilize();
         again = again.or_else(|| chunks.pop());
     }
-    let again = again.expect("a chunk was sent again");
+    let again = again.expect("the leader should resend a chunk");
     let Message::InstallSnapshot(sent) = &again.message else { panic!("{again}") };
     assert!(sent.offset > 0 && sent.offset >= received - 8, "{again}, but n3 has {received} bytes");
     cores.deliver_message(again);
@@ -340,7 +340,7 @@ fn t65_snapshot_transfer_survives_loss_and_restart() {
 }
 
 #[test]
-fn t65_snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
+fn snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
     let is_chunk = |message: &Envelope| message.message.kind() == MessageKind::InstallSnapshot;
     for fault in ["none", "lost", "late", "doubled"] {
         let mut cores = cluster_needing_snapshot();
@@ -367,7 +367,7 @@ fn t65_snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
 }
 
 #[test]
-fn t65_follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
+fn follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
     let snapshot = snapshot(&[1, 1, 2, 2], 3);
     let mut cores = three_nodes(&[]);
     for (from, to, next) in [(4, 8, 0), (0, 4, 4), (8, 12, 4), (0, 4, 4), (4, 8, 8)] {
@@ -378,7 +378,7 @@ fn t65_follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
 }
 
 #[test]
-fn t65_snapshot_with_bad_checksum_is_rejected() {
+fn snapshot_with_bad_checksum_is_rejected() {
     let mut broken = snapshot(&[1, 1, 2, 2], 3);
     broken.1[5] ^= 1;
     let mut cores = three_nodes(&[]);
@@ -396,7 +396,7 @@ fn t65_snapshot_with_bad_checksum_is_rejected() {
 
 /// The leader's snapshot file is corrupted, truncated or deleted after it was verified at startup.
 #[test]
-fn t65_leader_replaces_damaged_snapshot_file() {
+fn leader_replaces_damaged_snapshot_file() {
     for damage in ["rot", "cut", "gone"] {
         let mut cores = cluster_needing_snapshot();
         let disk = &mut cores.node_mut(n(1)).disk;
@@ -421,7 +421,7 @@ fn t65_leader_replaces_damaged_snapshot_file() {
 }
 
 #[test]
-fn t65_chunks_of_two_snapshots_are_never_mixed() {
+fn chunks_of_two_snapshots_are_never_mixed() {
     let older = snapshot(&[1, 1, 2], 3);
     let newer = snapshot(&[1, 1, 2, 2], 3);
     let mut cores = three_nodes(&[]);
@@ -434,7 +434,7 @@ fn t65_chunks_of_two_snapshots_are_never_mixed() {
 }
 
 #[test]
-fn t65_partial_snapshot_is_dropped_when_entries_arrive() {
+fn partial_snapshot_is_dropped_when_entries_arrive() {
     let half = snapshot(&[1, 1, 2], 3);
     let mut cores = three_nodes(&[]);
     cores.inject(n(2), n(1), 2, snapshot_chunk(&half, 0, 8));
@@ -444,7 +444,7 @@ fn t65_partial_snapshot_is_dropped_when_entries_arrive() {
 }
 
 #[test]
-fn t66_leader_sends_snapshot_for_compacted_entries() {
+fn leader_sends_snapshot_for_compacted_entries() {
     let mut cores = cluster_needing_snapshot();
     assert_eq!(cores.status(n(1)).first_index, Index(11));
     assert_eq!(peer(&cores, n(3)).match_index, Index(0));
@@ -453,7 +453,7 @@ fn t66_leader_sends_snapshot_for_compacted_entries() {
 }
 
 #[test]
-fn t66_no_snapshot_is_sent_to_unresponsive_follower() {
+fn no_snapshot_is_sent_to_unresponsive_follower() {
     let mut cores = three_nodes(&[]);
     cores.crash(n(3));
     cores.elect(n(1));
@@ -470,7 +470,7 @@ fn t66_no_snapshot_is_sent_to_unresponsive_follower() {
 }
 
 #[test]
-fn t66_heartbeats_continue_during_snapshot_transfer() {
+fn heartbeats_continue_during_snapshot_transfer() {
     let mut cores = cluster_needing_snapshot();
     cores.run(3);
     cores.hold_disk(n(3));
@@ -483,7 +483,7 @@ fn t66_heartbeats_continue_during_snapshot_transfer() {
 }
 
 #[test]
-fn t67_slightly_lagging_follower_needs_no_snapshot() {
+fn slightly_lagging_follower_needs_no_snapshot() {
     let mut cores = Cores::with(3, |options| {
         options.keep_entries = 5;
         options.snapshot_entries = 10;
@@ -506,7 +506,7 @@ fn t67_slightly_lagging_follower_needs_no_snapshot() {
 }
 
 #[test]
-fn t67_leader_sends_snapshot_when_lost_entries_were_compacted() {
+fn leader_sends_snapshot_when_lost_entries_were_compacted() {
     let mut cores = Cores::with(3, |options| {
         options.keep_entries = 0;
         options.window_messages = 2;
@@ -526,7 +526,7 @@ fn t67_leader_sends_snapshot_when_lost_entries_were_compacted() {
 }
 
 #[test]
-fn t67_snapshot_is_taken_whenever_log_reaches_byte_limit() {
+fn snapshot_is_taken_whenever_log_reaches_byte_limit() {
     let mut cores = Cores::with(1, |options| {
         options.keep_entries = 0;
         options.snapshot_bytes = 1_000;
@@ -543,7 +543,7 @@ fn t67_snapshot_is_taken_whenever_log_reaches_byte_limit() {
 }
 
 #[test]
-fn t67_entries_kept_after_compaction_are_capped_at_32_mib() {
+fn entries_kept_after_compaction_are_capped_at_32_mib() {
     let mut cores = Cores::with(1, |options| options.keep_entries = 5_000);
     cores.campaign(n(1));
     let long = "x".repeat(1_000_000);
@@ -579,7 +579,7 @@ fn cluster_with_evicted_entries(absent: Option<NodeId>) -> Cores {
 }
 
 #[test]
-fn t67_entries_evicted_from_memory_stay_on_disk() {
+fn entries_evicted_from_memory_stay_on_disk() {
     let mut cores = cluster_with_evicted_entries(None);
     for id in cores.ids() {
         assert!(cores.raft(id).entry(Index(10)).is_none(), "{id}");
@@ -593,7 +593,7 @@ fn t67_entries_evicted_from_memory_stay_on_disk() {
 }
 
 #[test]
-fn t67_leader_keeps_entries_for_unresponsive_follower() {
+fn leader_keeps_entries_for_unresponsive_follower() {
     let mut cores = cluster_with_evicted_entries(Some(n(3)));
     cores.heal();
     cores.run(40);
@@ -601,7 +601,7 @@ fn t67_leader_keeps_entries_for_unresponsive_follower() {
 }
 
 #[test]
-fn t67_new_leader_takes_snapshot_when_follower_needs_evicted_entries() {
+fn new_leader_takes_snapshot_when_follower_needs_evicted_entries() {
     let mut cores = cluster_with_evicted_entries(Some(n(3)));
     cores.heal();
     cores.isolate(n(1));
@@ -611,7 +611,7 @@ fn t67_new_leader_takes_snapshot_when_follower_needs_evicted_entries() {
 }
 
 #[test]
-fn t67_snapshot_thresholds_set_to_maximum_disable_automatic_snapshots() {
+fn snapshot_thresholds_set_to_maximum_disable_automatic_snapshots() {
     let mut cores = Cores::with(1, |options| {
         options.snapshot_entries = u64::MAX;
         options.snapshot_bytes = u64::MAX;
@@ -627,7 +627,7 @@ fn t67_snapshot_thresholds_set_to_maximum_disable_automatic_snapshots() {
 }
 
 #[test]
-fn t67_one_snapshot_is_taken_at_a_time() {
+fn one_snapshot_is_taken_at_a_time() {
     let mut cores = Cores::with(1, |options| options.snapshot_entries = 3);
     cores.campaign(n(1));
     cores.node_mut(n(1)).snapshots_held = true;
@@ -647,7 +647,7 @@ fn t67_one_snapshot_is_taken_at_a_time() {
 }
 
 #[test]
-fn t68_entries_are_refused_during_snapshot_install() {
+fn entries_are_refused_during_snapshot_install() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));

@@ -28,7 +28,7 @@ fn cluster_with_leader(count: u64) -> Cores {
 }
 
 #[test]
-fn t69_leadership_transfers_to_named_or_most_current_follower() {
+fn leadership_transfers_to_named_or_most_current_follower() {
     for (to, winner) in [(Some(n(3)), n(3)), (None, n(2))] {
         let mut cores = cluster_with_leader(3);
         if to.is_none() {
@@ -48,7 +48,7 @@ fn t69_leadership_transfers_to_named_or_most_current_follower() {
 }
 
 #[test]
-fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
+fn leadership_transfer_to_ineligible_node_is_refused_with_reason() {
     let refused = |change: &dyn Fn(&mut Cores), receiver: u64, to: Option<u64>| {
         let mut cores = cluster_with_leader(3);
         change(&mut cores);
@@ -96,7 +96,7 @@ fn t69_leadership_transfer_to_ineligible_node_is_refused_with_reason() {
 }
 
 #[test]
-fn t69_leadership_transfer_to_follower_needing_snapshot_is_refused() {
+fn leadership_transfer_to_follower_needing_snapshot_is_refused() {
     let mut cores = Cores::with(3, |options| options.keep_entries = 0);
     cores.isolate(n(2));
     cores.elect(n(1));
@@ -115,7 +115,7 @@ fn t69_leadership_transfer_to_follower_needing_snapshot_is_refused() {
 /// After any kind of failed transfer, the leader resumes within one election timeout and appends
 /// the queued commands.
 #[test]
-fn t70_leader_appends_queued_commands_after_transfer_times_out() {
+fn leader_appends_queued_commands_after_transfer_times_out() {
     let faults: [&dyn Fn(&mut Cores); 3] = [
         &|cores| cores.crash(n(2)),
         &|cores| cores.isolate(n(2)),
@@ -155,11 +155,10 @@ fn t70_leader_appends_queued_commands_after_transfer_times_out() {
 
 /// With a long round trip, a transfer needs more than one election timeout.
 #[test]
-fn t70_leadership_transfer_deadline_allows_ten_round_trips() {
+fn leadership_transfer_deadline_allows_ten_round_trips() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
-    cores.run(6);
-    // The next heartbeat and its reply take two ticks each.
+    // Delay every message from the first heartbeat on, so that the fastest round trip is 3 ticks.
     for _ in 0..12 {
         cores.tick_all(1);
         let sent = cores.take_where(|_| true);
@@ -170,18 +169,17 @@ fn t70_leadership_transfer_deadline_allows_ten_round_trips() {
     }
     cores.isolate(n(2));
     let ticket = cores.transfer(n(1), Some(n(2)));
-    let timeout = cores.node(n(1)).options.election_timeout_ticks;
     let took = (1..100).find(|_| {
         cores.run(1);
         transfer_result(&cores, n(1), ticket).is_some()
     });
-    assert!(took.is_some_and(|took| took >= timeout), "{took:?}");
+    assert_eq!(took, Some(10 * 3), "the transfer should outlast the election timeout of 15 ticks");
 }
 
 /// The old leader does not know its successor immediately, so it queues commands until it can
 /// redirect them.
 #[test]
-fn t70_commands_during_leadership_transfer_are_redirected_to_successor() {
+fn commands_during_leadership_transfer_are_redirected_to_successor() {
     let mut cores = cluster_with_leader(3);
     let ticket = cores.transfer(n(1), Some(n(2)));
     let early = cores.propose(n(1), "early");
@@ -198,7 +196,7 @@ fn t70_commands_during_leadership_transfer_are_redirected_to_successor() {
 }
 
 #[test]
-fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
+fn leadership_transfer_pauses_appends_until_target_catches_up() {
     let mut cores = cluster_with_leader(3);
     cores.hold_disk(n(2));
     cores.propose(n(1), "x");
@@ -217,7 +215,7 @@ fn t71_leadership_transfer_pauses_appends_until_target_catches_up() {
 
 /// A `TimeoutNow` message may be delayed or come from the wrong node.
 #[test]
-fn t71_timeout_now_needs_current_leader_term_and_complete_log() {
+fn transfer_target_campaigns_only_if_up_to_date_and_asked_by_current_leader() {
     let campaigns = |from: u64, term: u64, last: LogPosition| {
         let mut cores = cluster_with_leader(3);
         cores.inject(n(from), n(2), term, Message::TimeoutNow { last });
@@ -235,7 +233,7 @@ fn t71_timeout_now_needs_current_leader_term_and_complete_log() {
 }
 
 #[test]
-fn t72_leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
+fn leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
     let mut cores = cluster_with_leader(5);
     // The old leader crashes right after sending `TimeoutNow`, while the voters still consider it
     // active.
@@ -249,7 +247,7 @@ fn t72_leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
 }
 
 #[test]
-fn t72_leadership_transfer_election_obeys_normal_voting_rules() {
+fn leadership_transfer_election_obeys_normal_voting_rules() {
     let mut cores = cluster_with_leader(3);
     let last = cores.status(n(3)).last;
     cores.tick(n(3), 40);

@@ -6,7 +6,7 @@ pub use raft_tui::util::mutants::VARIANT;
 /// Mutants, each with a unit test that must fail under it.
 pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A lease does not expire while its leader is suspended.
-    ("lease_survives_suspension", "raft::tests::leases::t51_suspended_leader_loses_its_lease"),
+    ("lease_survives_suspension", "raft::tests::leases::suspended_leader_loses_its_lease"),
     // A wiped node is accepted under its old id.
     ("accept_wiped_node", "transport::tests::tcp::node_with_different_store_is_refused"),
     // A node of another cluster is accepted.
@@ -20,13 +20,13 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // One key is enough to inject faults.
     ("one_key_allows_faults", "server::tests::policy::faults_require_both_chaos_keys"),
     // A voter that was restarted forgets what it promised its leader.
-    ("restart_forgets_lease", "raft::tests::leases::t51_restarted_voter_honors_earlier_lease"),
+    ("restart_forgets_lease", "raft::tests::leases::restarted_node_refuses_votes_until_leader_lease_expires"),
     // A lease has no margin for clock drift.
-    ("lease_without_drift_margin", "raft::tests::leases::t51_leader_serves_reads_until_lease_expires"),
+    ("lease_without_drift_margin", "raft::tests::leases::leader_serves_reads_until_lease_expires"),
     // A leader keeps its lease after it has told another node to campaign.
-    ("lease_survives_transfer", "raft::tests::leases::t51_leadership_transfer_voids_lease"),
+    ("lease_survives_transfer", "raft::tests::leases::leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
-    ("campaign_on_resume", "raft::tests::leases::f21_resumed_follower_does_not_campaign_immediately"),
+    ("campaign_on_resume", "raft::tests::leases::resumed_follower_does_not_campaign_immediately"),
     // A fence is changed again before its second slot has the last change.
     ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // A vote is sent before a slot of the fence is synced.
