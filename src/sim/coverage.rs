@@ -8,11 +8,9 @@ macro_rules! situations {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "each is explained by its printed name")]
         pub enum Situation { $($name),* }
-
         impl Situation {
             /// All situations, in the order of their declaration.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
-
             /// Returns the name of the situation as printed in reports.
             #[must_use]
             pub const fn name(self) -> &'static str {
@@ -202,7 +200,7 @@ situations! {
 
 impl Situation {
     /// The situations that are so rare that a batch of runs may miss them.
-    /// `tests/it/simulated/regressions.rs` has a seed for each.
+    /// `sim/tests/regressions.rs` has a seed for each.
     pub const RARE: [Self; 10] = [
         Self::SnapshotTakenWhileInstalling,
         Self::VoteRequestOvertaken,

@@ -94,9 +94,9 @@ impl ElectionSettings {
     #[must_use]
     pub fn run(&self, number: u64) -> ElectionTrial {
         let rng = Rng::new(self.seed).fork(number);
-        let mut race = Race::new(*self, rng);
-        let heartbeats = race.elect_first();
-        race.crash(heartbeats)
+        let mut cluster = TrialCluster::new(*self, rng);
+        let heartbeats = cluster.elect_first();
+        cluster.crash(heartbeats)
     }
 }
 
@@ -111,22 +111,22 @@ fn log(length: u64) -> Vec<Entry> {
     (1..=length).map(entry).collect()
 }
 
-enum RaceEvent {
+enum TrialEvent {
     Tick(usize),
     Deliver(Envelope),
     Persisted(usize, SyncPoint),
 }
 
 /// The cluster of one election trial. The first node is the leader until it crashes.
-struct Race {
-    setting: ElectionSettings,
+struct TrialCluster {
+    settings: ElectionSettings,
     rng: Rng,
     now_us: u64,
     nodes: Vec<Node>,
     /// The nodes that have crashed.
     crashed: BTreeSet<usize>,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
-    events: BTreeMap<u64, RaceEvent>,
+    events: BTreeMap<u64, TrialEvent>,
     scheduled: u64,
     /// The last node that became leader, and its term.
     leader: Option<(usize, Term)>,
@@ -139,23 +139,23 @@ struct Race {
     is_warming_up: bool,
 }
 
-impl Race {
-    fn new(setting: ElectionSettings, mut rng: Rng) -> Self {
+impl TrialCluster {
+    fn new(settings: ElectionSettings, mut rng: Rng) -> Self {
         let node = |host: u64| {
             let recovered = Recovered {
                 epoch: Epoch(1),
                 hard_state: HardState { current_term: Term(1), voted_for: None },
                 // Each node has one entry fewer than the previous node.
-                entries: log(setting.nodes - host),
+                entries: log(settings.nodes - host),
                 ..Recovered::default()
             };
-            let raft = Raft::new(setting.options(NodeId(host + 1)), recovered, rng.next_u64());
+            let raft = Raft::new(settings.options(NodeId(host + 1)), recovered, rng.next_u64());
             let state = ReplicatedState::with_limits(Box::new(KvStore::new()), SessionLimits::DEFAULT);
             Node::new(raft, state, u64::MAX / TICK_US)
         };
         Self {
-            nodes: (0..setting.nodes).map(node).collect(),
-            setting,
+            nodes: (0..settings.nodes).map(node).collect(),
+            settings,
             rng,
             now_us: 0,
             crashed: BTreeSet::new(),
@@ -169,7 +169,7 @@ impl Race {
         }
     }
 
-    fn after(&mut self, wait_us: u64, event: RaceEvent) {
+    fn schedule(&mut self, wait_us: u64, event: TrialEvent) {
         self.scheduled += 1;
         self.queue.push(Reverse((self.now_us + wait_us, self.scheduled)));
         self.events.insert(self.scheduled, event);
@@ -180,31 +180,31 @@ impl Race {
         let Some(Reverse((at_us, number))) = self.queue.pop() else { return false };
         self.now_us = at_us;
         match self.events.remove(&number) {
-            Some(RaceEvent::Tick(host)) if !self.crashed.contains(&host) => {
-                self.after(self.setting.tick_us, RaceEvent::Tick(host));
+            Some(TrialEvent::Tick(host)) if !self.crashed.contains(&host) => {
+                self.schedule(self.settings.tick_us, TrialEvent::Tick(host));
                 self.turn(host, NodeInput::Tick);
             }
-            Some(RaceEvent::Deliver(envelope)) => {
+            Some(TrialEvent::Deliver(envelope)) => {
                 let host = envelope.to.0 as usize - 1;
                 if !self.crashed.contains(&host) {
                     self.turn(host, NodeInput::Receive(envelope));
                 }
             }
-            Some(RaceEvent::Persisted(host, point)) => self.turn(host, NodeInput::Persisted(point)),
-            Some(RaceEvent::Tick(_)) | None => {}
+            Some(TrialEvent::Persisted(host, point)) => self.turn(host, NodeInput::Persisted(point)),
+            Some(TrialEvent::Tick(_)) | None => {}
         }
         true
     }
 
     fn turn(&mut self, host: usize, input: NodeInput) {
         // Nodes assume ticks of `TICK_US`, so scale their clock to the configured tick length.
-        let clock_us = self.now_us * TICK_US / self.setting.tick_us;
+        let clock_us = self.now_us * TICK_US / self.settings.tick_us;
         let mut outputs = Vec::new();
         self.nodes[host].turn(clock_us, [input], &mut |output| outputs.push(output));
         for output in outputs {
             match output {
                 NodeOutput::Send(envelope) => self.send(envelope),
-                NodeOutput::Persist(persist) => self.after(0, RaceEvent::Persisted(host, persist.point)),
+                NodeOutput::Persist(persist) => self.schedule(0, TrialEvent::Persisted(host, persist.point)),
                 NodeOutput::Event(event) => match event.kind {
                     EventKind::BecameLeader => self.leader = Some((host, event.term)),
                     EventKind::BecameCandidate => *self.campaigns.entry(event.term).or_default() += 1,
@@ -221,14 +221,14 @@ impl Race {
             self.heartbeats.entry(envelope.to).or_insert(envelope);
             return;
         }
-        let (min, max) = self.setting.latency_us;
+        let (min, max) = self.settings.latency_us;
         let latency_us = if self.is_warming_up { 0 } else { min + self.rng.below(max - min + 1) };
-        self.after(latency_us, RaceEvent::Deliver(envelope));
+        self.schedule(latency_us, TrialEvent::Deliver(envelope));
     }
 
     /// Elects the first node by ticking only its clock. Returns its first heartbeats, undelivered.
     fn elect_first(&mut self) -> BTreeMap<NodeId, Envelope> {
-        self.after(self.setting.tick_us, RaceEvent::Tick(0));
+        self.schedule(self.settings.tick_us, TrialEvent::Tick(0));
         while self.heartbeats.len() + 1 < self.nodes.len() && self.step() {}
         std::mem::take(&mut self.heartbeats)
     }
@@ -240,18 +240,18 @@ impl Race {
         self.leader = None;
         self.campaigns = BTreeMap::new();
         self.crashed.insert(0);
-        while (self.crashed.len() as u64) < self.setting.failed {
-            self.crashed.insert(1 + self.rng.below(self.setting.nodes - 1) as usize);
+        while (self.crashed.len() as u64) < self.settings.failed {
+            self.crashed.insert(1 + self.rng.below(self.settings.nodes - 1) as usize);
         }
         let began_us = self.now_us;
         for heartbeat in heartbeats.into_values() {
             self.send(heartbeat);
         }
         for host in 1..self.nodes.len() {
-            let phase_us = self.rng.below(self.setting.tick_us);
-            self.after(phase_us, RaceEvent::Tick(host));
+            let phase_us = self.rng.below(self.settings.tick_us);
+            self.schedule(phase_us, TrialEvent::Tick(host));
         }
-        let crashed_us = began_us + self.rng.below(self.setting.timeout_us.0 / 2);
+        let crashed_us = began_us + self.rng.below(self.settings.timeout_us.0 / 2);
         while self.leader.is_none() && self.now_us < began_us + TRIAL_TIMEOUT_US && self.step() {}
         let won = self.leader.map(|(_, term)| term);
         let is_split = |(term, candidates): &(&Term, &u64)| Some(**term) != won && **candidates > 1;

@@ -10,50 +10,53 @@
 //! that the simulator must find. A [`DrivenWorld`] is a simulated cluster under external control.
 //!
 //! A run depends only on its plan, so the same seed gives the same trace, byte for byte.
+//!
+//! A [`World`] owns the parts below and passes each event to one of them. No part has access to the
+//! world: a part that needs to run or crash a node returns an `Action` for the world to perform.
+//!
+//! | module | responsibility |
+//! | --- | --- |
+//! | `context`, `events` | virtual time, the event queue and other services that all parts use |
+//! | `host` | each node with its disk and clock, checked by `invariants` |
+//! | `network` | links, addresses, handshakes and message delivery |
+//! | `clients` | client operations and their history |
+//! | `faults` | the first phase: drawing, injecting and ending faults |
+//! | `healing` | the second phase: liveness checks and maintenance operations |
 
-mod addresses;
-mod baseline;
+mod clients;
+mod context;
 mod coverage;
-mod dir_replacement;
 mod disasters;
 mod driven;
 mod elections;
-mod fault;
-mod former_leaders;
-mod handshakes;
-mod held_messages;
-mod history;
+mod events;
+mod faults;
+mod healing;
 mod host;
-mod interventions;
 mod invariants;
-mod liveness;
-mod local_reads;
-mod message_faults;
+
 pub mod mutants;
-mod nemesis;
-mod operations;
-mod operator;
+mod network;
+#[cfg(test)]
+mod observers;
 mod plan;
-mod schedule;
-mod sessions;
-mod settings;
-mod stalls;
 pub mod swarm;
+#[cfg(test)]
+mod tests;
 mod trace;
-mod trials;
-mod triggers;
-mod upgrades;
-mod workload;
 mod world;
 
+pub use clients::HistorySink;
 pub use coverage::{Coverage, Situation};
-pub use driven::{DrivenPlan, DrivenReport, DrivenWorld, HostEvent, HostEventKind};
+pub use driven::{DrivenPlan, DrivenWorld, HostEvent, HostEventKind, NodeProgress};
 pub use elections::{ElectionSettings, ElectionTrial};
-pub use held_messages::{MessageLabel, NodeProgress};
-pub use history::HistorySink;
-pub use host::{ProcessStatus, ReportedNode};
-pub use interventions::{Intervention, InterventionCallback, InterventionResult, InterventionStage};
+pub use host::DrivenReport;
+pub use network::{MessageLabel, Received};
+#[cfg(test)]
+pub use observers::{
+    Intervention, InterventionCallback, InterventionResult, InterventionStage, ProcessStatus, ReportedCluster,
+    ReportedNode, StallObserver, StallRemedy, WriteProgress,
+};
 pub use plan::{Limits, Profile, RunPlan};
-pub use stalls::{ReportedCluster, StallObserver, StallRemedy, WriteProgress};
 pub use trace::{LineSink, ReportSink, TextSink, TurnReport};
 pub use world::{RunReport, World};

@@ -7,13 +7,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::baseline::Baseline;
-use super::fault::{FaultKind, PlannedFault};
-use super::schedule::{add_burst, draw_faults};
+use super::faults::{FaultKind, PlannedFault, add_burst, draw_faults};
 use crate::machine::sessions::SessionLimits;
-use crate::raft::TICK_US;
 use crate::raft::rng::Rng;
-use crate::raft::{Configuration, FixedLimits, NodeId, Options};
+use crate::raft::{Configuration, FixedLimits, MEMBERS_SINCE, NodeId, Options, SESSIONS_SINCE, TICK_US, VERSION};
 use crate::storage::faults::{DiskRules, TornTail};
 
 /// The classes of faults that a run may have.
@@ -125,7 +122,9 @@ pub struct RunPlan {
     pub apply_us: u64,
     /// Whether old messages may be delivered again after a restart or in a later term.
     pub replays: bool,
-    /// Whether some nodes may start with an older version of the program.
+    /// Whether some nodes may start with an older version of the program. Such a node runs the same
+    /// code, but announces a lower format version and receives only messages of that version. It is
+    /// upgraded during the fault phase, and is never downgraded.
     pub upgrades: bool,
     /// Whether a node may restart on an older copy of its data directory, or on an empty one.
     pub replaces_dir: bool,
@@ -145,7 +144,7 @@ pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1_000_000;
 
 /// Draws a number between `low` and `high` from a roughly log-uniform distribution.
-pub(super) fn spread(rng: &mut Rng, low: u64, high: u64) -> u64 {
+pub(super) fn log_uniform(rng: &mut Rng, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).ilog2()) + 1;
     let base = low << rng.below(octaves);
     (base + rng.below(base)).clamp(low, high)
@@ -161,20 +160,20 @@ impl RunPlan {
         let nodes = limits.nodes.unwrap_or(drawn_nodes);
         let drawn_clients = 1 + shape.below(8);
         let clients = limits.clients.map_or(drawn_clients, |max| drawn_clients.min(max));
-        let think_us = spread(&mut shape, MS, 200 * MS);
+        let think_us = log_uniform(&mut shape, MS, 200 * MS);
         let keys = [1, 3, 3, 10, 100][shape.below(5) as usize];
         let value_bytes = [0, 1, 16, 16, 256, 2048][shape.below(6) as usize];
-        let response_timeout_us = spread(&mut shape, 200 * MS, 4 * SECOND);
+        let response_timeout_us = log_uniform(&mut shape, 200 * MS, 4 * SECOND);
         // Some runs have a client timeout long enough for a deposed leader to reconnect and install
         // a snapshot while its clients still wait.
         let client_timeout_ticks = if shape.chance(1, 3) { 400 } else { 20 + shape.below(180) };
-        let batch_us = if shape.chance(1, 5) { spread(&mut shape, 200, 8 * MS) } else { 0 };
-        let base_delay_us = spread(&mut shape, 50, 12 * MS);
+        let batch_us = if shape.chance(1, 5) { log_uniform(&mut shape, 200, 8 * MS) } else { 0 };
+        let base_delay_us = log_uniform(&mut shape, 50, 12 * MS);
         // Estimate the event rate. An idle node has 100 ticks a second, plus heartbeats and
         // replies.
         let per_second = nodes * 150 + clients * (2 * nodes + 6) * (SECOND / (think_us + 20 * MS)).min(60);
         let faults_us = (limits.events.unwrap_or(12_000) * SECOND / per_second).clamp(2 * SECOND, 120 * SECOND);
-        let snapshot_us = if shape.chance(1, 4) { spread(&mut shape, MS, 500 * MS) } else { 30 * MS };
+        let snapshot_us = if shape.chance(1, 4) { log_uniform(&mut shape, MS, 500 * MS) } else { 30 * MS };
         let disk = draw_disk(&mut shape);
         let mut sessions = root.fork(Stream::Sessions as u64);
         let baseline = Baseline::draw(&mut root.fork(Stream::Baseline as u64), profile, nodes);
@@ -219,12 +218,7 @@ impl RunPlan {
             apply_us: draw_apply_us(&mut root.fork(Stream::Machine as u64)),
             replays: profile != Profile::Quiet && shape.chance(1, 3),
             upgrades: profile != Profile::Quiet && root.fork(Stream::Upgrades as u64).chance(1, 8),
-            replaces_dir: Self::draw_replaces_dir(
-                &mut root.fork(Stream::DirReplacement as u64),
-                profile,
-                nodes,
-                spares,
-            ),
+            replaces_dir: draw_replaces_dir(&mut root.fork(Stream::DirReplacement as u64), profile, nodes, spares),
             has_operator: profile == Profile::Everything,
             moves,
             beyond_model,
@@ -272,12 +266,88 @@ impl RunPlan {
     pub(super) fn rng(&self, stream: Stream) -> Rng {
         Rng::new(self.seed).fork(stream as u64)
     }
+
+    /// Lowers the format versions in a node's options if the node starts with an older version.
+    fn apply_initial_version(&self, options: &mut Options) {
+        if !self.upgrades {
+            return;
+        }
+        let oldest = [1, 1, MEMBERS_SINCE, SESSIONS_SINCE][self.rng(Stream::Upgrades).fork(0).below(4) as usize];
+        options.log_version = oldest;
+        let mut rng = self.rng(Stream::Upgrades).fork(options.id.0);
+        if options.id.0 <= self.nodes && rng.chance(1, 2) {
+            options.reads = oldest + rng.below(u64::from(VERSION - oldest)) as u16;
+        }
+    }
+}
+
+/// The maximum extra latency of a disk write or a round trip, in microseconds.
+const MAX_EXTRA_LATENCY_US: u64 = 400_000;
+
+/// Adverse conditions that last for a whole run.
+///
+/// These conditions are not faults, so they persist after the cluster is healed. A connected
+/// majority must still make progress under them, and the liveness check extends its deadlines
+/// accordingly. Half of the seeds use the default baseline, where everything takes milliseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Baseline {
+    /// The extra latency of a durable write on every disk, in microseconds.
+    pub disk_us: u64,
+    /// The extra latency of a round trip on every link, in microseconds.
+    pub round_trip_us: u64,
+    /// The message loss rate, in parts per million.
+    pub loss_per_million: u32,
+    /// The host with a skewed clock, and its tick length in thousandths of the normal length.
+    pub clock: Option<(usize, u64)>,
+    /// The maximum duration of an occasional CPU stall, in microseconds.
+    pub stall_us: u64,
+}
+
+impl Baseline {
+    fn draw(rng: &mut Rng, profile: Profile, nodes: u64) -> Self {
+        if profile == Profile::Quiet || rng.chance(1, 2) {
+            return Self::default();
+        }
+        let mut maybe_draw = |max: u64| if rng.chance(1, 2) { 1 + rng.below(max) } else { 0 };
+        let disk_us = maybe_draw(MAX_EXTRA_LATENCY_US);
+        let round_trip_us = maybe_draw(MAX_EXTRA_LATENCY_US);
+        // A stall must be too short to delay a heartbeat past the election timeout.
+        let stall_us = maybe_draw(40_000);
+        Self {
+            disk_us,
+            round_trip_us,
+            loss_per_million: if rng.chance(1, 4) { 50_000 } else { 0 },
+            clock: rng.chance(1, 4).then(|| (rng.below(nodes) as usize, [800, 1200][rng.below(2) as usize])),
+            stall_us,
+        }
+    }
+
+    /// Returns the extra time needed for `steps` steps of one disk write and one round trip each.
+    pub(super) fn slack_us(&self, steps: u64) -> u64 {
+        steps * (self.disk_us + self.round_trip_us)
+    }
+
+    /// Returns whether the network loses no messages, so that a healthy leader is never deposed.
+    pub(super) fn is_lossless(&self) -> bool {
+        self.loss_per_million == 0
+    }
+
+    /// Returns a host's tick length when no clock fault is active, in thousandths of the normal
+    /// length.
+    fn clock_permille(&self, host: usize) -> u64 {
+        self.clock.filter(|(skewed, _)| *skewed == host).map_or(1000, |(_, permille)| permille)
+    }
+}
+
+/// Randomly decides whether a node's data directory is replaced in this run.
+fn draw_replaces_dir(rng: &mut Rng, profile: Profile, nodes: u64, spares: u64) -> bool {
+    !matches!(profile, Profile::Quiet | Profile::Network) && nodes > 2 && spares == 0 && rng.chance(1, 6)
 }
 
 fn draw_disk(rng: &mut Rng) -> DiskRules {
     DiskRules {
-        latency_us: spread(rng, 20, 4 * MS),
-        jitter_us: spread(rng, 20, 8 * MS),
+        latency_us: log_uniform(rng, 20, 4 * MS),
+        jitter_us: log_uniform(rng, 20, 8 * MS),
         torn_tail: TornTail {
             lost_per_million: 100_000 + rng.below(600_000) as u32,
             torn_per_million: rng.below(300_000) as u32,
@@ -287,7 +357,7 @@ fn draw_disk(rng: &mut Rng) -> DiskRules {
 }
 
 fn draw_apply_us(rng: &mut Rng) -> u64 {
-    if rng.chance(1, 4) { spread(rng, 100, 5 * MS) } else { 0 }
+    if rng.chance(1, 4) { log_uniform(rng, 100, 5 * MS) } else { 0 }
 }
 
 fn draw_options(rng: &mut Rng, nodes: u64) -> Options {
@@ -303,17 +373,17 @@ fn draw_options(rng: &mut Rng, nodes: u64) -> Options {
 /// Draws the limits that may differ between nodes.
 fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.append_entries_max = [1, 3, 16, 256][rng.below(4) as usize];
-    options.append_bytes_max = spread(rng, 256, 1 << 20);
+    options.append_bytes_max = log_uniform(rng, 256, 1 << 20);
     options.window_messages = [1, 2, 8, 64][rng.below(4) as usize];
-    options.window_bytes = spread(rng, 256, 1 << 22);
-    options.chunk_bytes = spread(rng, 256, 64 << 10) as usize;
+    options.window_bytes = log_uniform(rng, 256, 1 << 22);
+    options.chunk_bytes = log_uniform(rng, 256, 64 << 10) as usize;
     // Frequent snapshots make a leader compact entries that a follower or deposed leader still
     // needs after only a brief outage.
-    options.snapshot_entries = if rng.chance(1, 4) { 1 + rng.below(16) } else { spread(rng, 8, 4096) };
+    options.snapshot_entries = if rng.chance(1, 4) { 1 + rng.below(16) } else { log_uniform(rng, 8, 4096) };
     options.keep_entries = rng.below(options.snapshot_entries.min(200));
-    options.snapshot_bytes = if rng.chance(1, 4) { spread(rng, 512, 1 << 16) } else { 64 << 20 };
-    options.uncommitted_bytes_max = if rng.chance(1, 4) { spread(rng, 128, 4096) } else { 32 << 20 };
-    options.apply_bytes_max = spread(rng, 64, 4 << 20);
+    options.snapshot_bytes = if rng.chance(1, 4) { log_uniform(rng, 512, 1 << 16) } else { 64 << 20 };
+    options.uncommitted_bytes_max = if rng.chance(1, 4) { log_uniform(rng, 128, 4096) } else { 32 << 20 };
+    options.apply_bytes_max = log_uniform(rng, 64, 4 << 20);
     if rng.chance(1, 4) {
         options.keep_in_memory_bytes = rng.below(64);
     }
@@ -326,7 +396,8 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
 /// seeds.
 fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
     let default = FixedLimits::DEFAULT;
-    let mut draw = |default: u64, low: u64, high: u64| if rng.chance(1, 4) { spread(rng, low, high) } else { default };
+    let mut draw =
+        |default: u64, low: u64, high: u64| if rng.chance(1, 4) { log_uniform(rng, low, high) } else { default };
     FixedLimits {
         reads_waiting: draw(default.reads_waiting as u64, 1, 4) as usize,
         digests: draw(default.digests as u64, 8, 32) as usize,
@@ -344,7 +415,7 @@ fn draw_session_limits(rng: &mut Rng, clients: u64) -> SessionLimits {
     SessionLimits {
         sessions: if rng.chance(1, 4) { few } else { SessionLimits::DEFAULT.sessions },
         in_flight: [1, 2, 8, 64][rng.below(4) as usize],
-        idle: Duration::from_micros(spread(rng, 300 * MS, 60 * SECOND)),
-        kept_bytes: if rng.chance(1, 4) { spread(rng, 128, 2048) } else { SessionLimits::DEFAULT.kept_bytes },
+        idle: Duration::from_micros(log_uniform(rng, 300 * MS, 60 * SECOND)),
+        kept_bytes: if rng.chance(1, 4) { log_uniform(rng, 128, 2048) } else { SessionLimits::DEFAULT.kept_bytes },
     }
 }

@@ -10,11 +10,10 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use xxhash_rust::xxh3::Xxh3;
 
-use super::world::World;
 use crate::check::trace::TraceLine;
-use crate::node::NodeOutput;
 use crate::node::meters::LogFacts;
 use crate::node::tracer::{NodeSink, TraceSink};
+use crate::node::{Node, NodeOutput};
 use crate::raft::{Event, NodeId, Status};
 
 /// The capacity of the trace queue, in lines. A single event produces far fewer.
@@ -39,51 +38,25 @@ pub struct TurnReport<'a> {
 /// Receives a report each time a node has processed a batch of inputs.
 pub type ReportSink<'a> = &'a mut (dyn FnMut(&TurnReport<'_>) + Send);
 
-impl World<'_> {
-    pub(super) fn emit_turn_report(&mut self, host: usize, status: &Status, outputs: &[NodeOutput]) {
-        let (Some(sink), Some(node)) = (&mut self.reports, self.hosts[host].node_mut()) else { return };
-        let events = outputs.iter().filter_map(|output| match output {
-            NodeOutput::Event(event) => Some(event),
-            _ => None,
-        });
-        sink(&TurnReport { at_us: self.now_us, status, facts: node.log_facts(status), events: events.collect() });
-    }
-}
-
 /// Collects the traces of all nodes through a queue that is drained after every event.
-pub(super) struct NodeTraces<'a> {
+struct NodeTraces<'a> {
     nodes: TraceSink,
     lines: Receiver<TraceLine>,
     sink: LineSink<'a>,
 }
 
-impl<'a> NodeTraces<'a> {
-    pub(super) fn new(messages: bool, sink: LineSink<'a>) -> Self {
-        let (sender, lines) = sync_channel(LINES_PER_EVENT_MAX);
-        Self { nodes: TraceSink::new(sender, messages), lines, sink }
-    }
-
-    pub(super) fn of(&self, node: NodeId) -> NodeSink {
-        self.nodes.of(node)
-    }
-
-    pub(super) fn flush(&mut self) {
-        for line in self.lines.try_iter() {
-            (self.sink)(&line);
-        }
-    }
-}
-
-/// The fingerprint and text trace of one run.
+/// The fingerprint and the optional traces of one run.
 pub(super) struct Trace<'a> {
     hash: Xxh3,
     sink: Option<TextSink<'a>>,
+    node_traces: Option<NodeTraces<'a>>,
+    reports: Option<ReportSink<'a>>,
 }
 
 impl<'a> Trace<'a> {
     /// Creates a trace that writes its lines to `sink`, if there is one.
     pub(super) fn new(sink: Option<TextSink<'a>>) -> Self {
-        Self { hash: Xxh3::new(), sink }
+        Self { hash: Xxh3::new(), sink, node_traces: None, reports: None }
     }
 
     /// Adds numbers to the fingerprint.
@@ -103,5 +76,42 @@ impl<'a> Trace<'a> {
     /// Returns the fingerprint of all events so far.
     pub(super) fn fingerprint(&self) -> u64 {
         self.hash.digest()
+    }
+
+    pub(super) fn enable_node_traces(&mut self, messages: bool, sink: LineSink<'a>) {
+        let (sender, lines) = sync_channel(LINES_PER_EVENT_MAX);
+        self.node_traces = Some(NodeTraces { nodes: TraceSink::new(sender, messages), lines, sink });
+    }
+
+    /// Returns the sink for one node's trace, or `None` if node traces are disabled.
+    pub(super) fn node_sink(&self, node: NodeId) -> Option<NodeSink> {
+        self.node_traces.as_ref().map(|traces| traces.nodes.of(node))
+    }
+
+    pub(super) fn flush_node_traces(&mut self) {
+        let Some(traces) = &mut self.node_traces else { return };
+        for line in traces.lines.try_iter() {
+            (traces.sink)(&line);
+        }
+    }
+
+    pub(super) fn enable_reports(&mut self, sink: ReportSink<'a>) {
+        self.reports = Some(sink);
+    }
+
+    /// Reports a node's status and events after a batch of inputs, if reports are enabled.
+    pub(super) fn emit_turn_report(&mut self, at_us: u64, node: &mut Node, status: &Status, outputs: &[NodeOutput]) {
+        let Some(sink) = &mut self.reports else { return };
+        let events = outputs.iter().filter_map(|output| match output {
+            NodeOutput::Event(event) => Some(event),
+            _ => None,
+        });
+        sink(&TurnReport { at_us, status, facts: node.log_facts(status), events: events.collect() });
+    }
+
+    /// Exchanges the text sinks of two traces, so that a second cluster can write to this run's
+    /// log.
+    pub(super) const fn swap_text_sink(&mut self, other: &mut Self) {
+        std::mem::swap(&mut self.sink, &mut other.sink);
     }
 }

@@ -1,146 +1,28 @@
-//! The state and event loop of one simulated run.
+//! The event loop of a simulated run, which connects the hosts, network, clients and faults.
 //!
-//! Virtual time jumps from one event to the next. Events that are due at the same time run in the
-//! order in which they were scheduled, so a run depends only on its plan. The safety checker
-//! verifies every batch of outputs from a node, and the first violation ends the run.
+//! The world passes each event to the part that handles it, and passes each output of a node to the
+//! parts that it affects. Every batch of outputs is checked, and the first violation ends the run.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
-use super::addresses::Addresses;
+use super::clients::{Clients, HistorySink, LocalReads, Response};
+use super::context::Context;
 use super::coverage::{Coverage, Situation};
-use super::dir_replacement::DirReplacement;
-use super::driven::DriverState;
-use super::former_leaders::FormerLeaders;
-use super::handshakes::Handshakes;
-use super::history::{HistorySink, HistoryWriter};
-use super::host::Host;
-use super::interventions::{InterventionCallback, Interventions};
-use super::liveness::Healing;
-use super::local_reads::LocalReads;
-use super::message_faults::MessageFaults;
-use super::nemesis::Heal;
-use super::operations::Operations;
-use super::plan::{RunPlan, Stream};
-use super::stalls::{StallObserver, Stalls};
-use super::trace::{LineSink, NodeTraces, ReportSink, TextSink, Trace};
-use super::workload::{Response, Workload};
-use crate::check::{CheckResult, Checker, Violation};
-use crate::machine::Frozen;
-use crate::machine::sessions::SessionRequest;
-use crate::node::{Applier, NodeInput, NodeOutput};
-use crate::raft::rng::Rng;
-use crate::raft::{ChunkRequest, Configuration, Digest, Envelope, NodeId, SnapshotMeta, SnapshotRequest, SyncPoint};
-use crate::storage::faults::{DiskStatus, Survival};
-use crate::transport::faults::{DropReason, Fate, Faults, Rules};
+use super::driven::{Driver, HostEventKind};
+use super::events::{Action, HostTask, SimEvent};
+use super::faults::{
+    DirReplacement, DiskFault, Nemesis, request_from_stranded_leader, schedule_cpu_stall, schedule_upgrades, upgrade,
+};
+use super::healing::Healing;
+use super::host::{Hosts, PlannedCrash, host_index, node_id};
+use super::network::Network;
+use super::plan::{RunPlan, SECOND};
+use super::trace::{LineSink, ReportSink, TextSink};
+use crate::check::{CheckResult, Violation};
+use crate::node::driver::HaltReason;
+use crate::node::{Node, NodeInput, NodeOutput};
+use crate::raft::{Envelope, EventKind, Role, TransferError};
 
-/// A scheduled event of a run. `host` is an index into the list of hosts. An event with an
-/// `incarnation` is ignored once that incarnation has ended.
-pub(super) enum SimEvent {
-    Tick {
-        host: usize,
-        incarnation: u64,
-    },
-    Deliver {
-        envelope: Envelope,
-        receiver_incarnation: u64,
-    },
-    Turn {
-        host: usize,
-        incarnation: u64,
-    },
-    Synced {
-        host: usize,
-        incarnation: u64,
-        point: SyncPoint,
-        result: DiskStatus,
-        survives: Survival,
-    },
-    SnapshotDone {
-        host: usize,
-        incarnation: u64,
-        request: SnapshotRequest,
-        digest: Digest,
-        frozen: Frozen,
-        result: DiskStatus,
-    },
-    Restore {
-        host: usize,
-        incarnation: u64,
-        meta: SnapshotMeta,
-    },
-    Chunk {
-        host: usize,
-        incarnation: u64,
-        request: ChunkRequest,
-    },
-    Work {
-        host: usize,
-        incarnation: u64,
-        machine: Box<Applier>,
-    },
-    Start {
-        host: usize,
-        incarnation: u64,
-    },
-    /// Restarts a node with the newest version.
-    Upgrade {
-        host: usize,
-    },
-    /// Injects a planned fault. `involved` is the host whose event triggered the fault, if any.
-    Fault {
-        fault_index: usize,
-        involved: Option<usize>,
-    },
-    /// An operator sends a request to a leader that is cut off.
-    RequestFromStranded {
-        host: usize,
-    },
-    /// Injects a second fault after this host has noticed in-memory corruption.
-    SecondFault {
-        host: usize,
-    },
-    /// Every node dials its peers.
-    Dial,
-    Heal {
-        heal: Heal,
-        era: u64,
-    },
-    /// A client starts its next operation.
-    Invoke {
-        client: usize,
-    },
-    LocalRead,
-    CpuStall,
-    RequestArrives {
-        operation: u64,
-        host: usize,
-    },
-    /// A timed-out attempt of a session command finally reaches a node.
-    LateCopy {
-        host: usize,
-        request: SessionRequest,
-    },
-    /// A response reaches its client.
-    Respond {
-        operation: u64,
-        response: Response,
-    },
-    GiveUp {
-        operation: u64,
-    },
-    /// Faults stop and healing begins.
-    EndOfFaults,
-    CheckProgress,
-    /// Calls the stall observer with the nodes' reports.
-    PollStalls,
-    /// Starts an intervention, or reports the result of the last one.
-    Intervention,
-    /// Submits a background write that no client waits for.
-    Write,
-    /// Replaces a node's data directory with an older copy or an empty one.
-    ReplaceDataDir,
-}
+#[cfg(test)]
+use super::observers::{InterventionCallback, Observer, StallObserver};
 
 /// The result and statistics of a finished run.
 #[derive(Clone, Debug)]
@@ -165,429 +47,514 @@ pub struct RunReport {
 
 /// A simulated cluster with its clients, faults and safety checker.
 pub struct World<'a> {
-    pub(super) plan: RunPlan,
-    pub(super) now_us: u64,
-    queue: BinaryHeap<Reverse<(u64, u64, u32)>>,
-    slots: Vec<Option<SimEvent>>,
-    free: Vec<u32>,
-    scheduled: u64,
-    pub(super) hosts: Vec<Host>,
-    pub(super) net: Faults,
-    pub(super) timing: Rng,
-    pub(super) checker: Checker,
-    pub(super) coverage: Coverage,
-    pub(super) trace: Trace<'a>,
-    pub(super) node_traces: Option<NodeTraces<'a>>,
-    pub(super) reports: Option<ReportSink<'a>>,
-    pub(super) history: HistoryWriter<'a>,
-    pub(super) workload: Workload,
-    pub(super) local_reads: LocalReads,
-    pub(super) former_leaders: FormerLeaders,
-    pub(super) message_faults: MessageFaults,
-    pub(super) healing: Healing,
-    pub(super) operations: Operations,
-    pub(super) dir_replacement: Option<DirReplacement>,
-    pub(super) handshakes: Option<Handshakes>,
-    /// Whether a script from the `disasters` module controls this run. The script then checks the
-    /// results instead of the safety checker.
-    pub(super) is_disaster: bool,
-    pub(super) addresses: Option<Addresses>,
-    /// The faults that are waiting for a protocol event, as indexes into the plan's fault list.
-    pub(super) armed: Vec<usize>,
-    pub(super) stalls: Stalls<'a>,
-    pub(super) interventions: Interventions<'a>,
-    /// The state kept for an external driver, if there is one.
-    pub(super) driven: Option<DriverState>,
-    /// A generation counter. Incrementing it keeps all active faults from ending at their scheduled
-    /// time.
-    pub(super) era: u64,
-    pub(super) faults: u64,
-    pub(super) leader_crashed: bool,
-    outputs: Vec<NodeOutput>,
-    events: u64,
-    done: bool,
-}
-
-impl SimEvent {
-    /// Returns the host and incarnation that the event is restricted to, if any.
-    const fn incarnation(&self) -> Option<(usize, u64)> {
-        if let Self::Tick { host, incarnation }
-        | Self::Turn { host, incarnation }
-        | Self::Synced { host, incarnation, .. }
-        | Self::SnapshotDone { host, incarnation, .. }
-        | Self::Restore { host, incarnation, .. }
-        | Self::Chunk { host, incarnation, .. }
-        | Self::Work { host, incarnation, .. }
-        | Self::Start { host, incarnation } = self
-        {
-            return Some((*host, *incarnation));
-        }
-        None
-    }
+    pub(super) ctx: Context<'a>,
+    pub(super) hosts: Hosts,
+    pub(super) network: Network,
+    /// The requests and events of an external driver, if there is one.
+    pub(super) driver: Option<Driver>,
+    clients: Clients<'a>,
+    local_reads: LocalReads,
+    nemesis: Nemesis,
+    dir_replacement: Option<DirReplacement>,
+    healing: Healing,
+    #[cfg(test)]
+    observer: Option<Observer<'a>>,
+    /// An empty buffer for a node's outputs, kept in order to reuse its allocation.
+    output_buffer: Vec<NodeOutput>,
+    event_count: u64,
 }
 
 impl<'a> World<'a> {
     /// Creates a world that has not started. Each event is written to `sink` as a line of text.
     #[must_use]
     pub fn new(plan: RunPlan, sink: Option<TextSink<'a>>) -> Self {
-        let configuration = Configuration::first(plan.nodes);
-        let all: Vec<_> = (1..=plan.all_nodes()).map(NodeId).collect();
-        let rules = Rules::new(all.iter().copied(), plan.base_delay_us);
-        let hosts: Vec<_> = all.iter().map(|id| Host::new(*id, &plan)).collect();
-        let checker = Checker::with_spares(configuration, all.len(), plan.beyond_model);
-        let checker = checker.with_bounds(&plan.options).with_sessions(plan.session_limits);
+        let dir_replacement = DirReplacement::new(&plan);
+        let mut network = Network::new(&plan);
+        if let Some(replacement) = &dir_replacement {
+            network.enable_handshakes(Some(replacement.refusal_situation()));
+        }
         Self {
-            now_us: 0,
-            queue: BinaryHeap::new(),
-            slots: Vec::new(),
-            free: Vec::new(),
-            scheduled: 0,
-            hosts,
-            net: Faults::new(plan.rng(Stream::Network).next_u64(), rules),
-            timing: plan.rng(Stream::Timing),
-            checker,
-            coverage: Coverage::default(),
-            trace: Trace::new(sink),
-            node_traces: None,
-            reports: None,
-            history: HistoryWriter::default(),
-            workload: Workload::new(&plan),
+            hosts: Hosts::new(&plan),
+            network,
+            driver: None,
+            clients: Clients::new(&plan),
             local_reads: LocalReads::new(&plan),
-            former_leaders: FormerLeaders::new(&plan),
-            message_faults: MessageFaults::new(&plan),
+            nemesis: Nemesis::default(),
+            dir_replacement,
             healing: Healing::new(&plan),
-            operations: Operations::default(),
-            dir_replacement: DirReplacement::new(&plan),
-            handshakes: plan.replaces_dir.then(|| Handshakes::new(all.len())),
-            is_disaster: false,
-            addresses: Addresses::new(&plan),
-            armed: Vec::new(),
-            stalls: Stalls::default(),
-            interventions: Interventions::default(),
-            driven: None,
-            era: 0,
-            faults: 0,
-            leader_crashed: false,
-            outputs: Vec::new(),
-            events: 0,
-            done: false,
-            plan,
+            #[cfg(test)]
+            observer: None,
+            output_buffer: Vec::new(),
+            event_count: 0,
+            ctx: Context::new(plan, sink),
         }
     }
 
     /// Writes the history of client operations to `sink`.
     #[must_use]
     pub fn with_history(mut self, sink: HistorySink<'a>) -> Self {
-        self.history = HistoryWriter::new(sink);
+        self.clients.enable_history(sink);
         self
     }
 
     /// Writes the trace of every node to `sink`, with its messages if `messages` is set.
     #[must_use]
     pub fn with_node_traces(mut self, messages: bool, sink: LineSink<'a>) -> Self {
-        self.node_traces = Some(NodeTraces::new(messages, sink));
+        self.ctx.trace.enable_node_traces(messages, sink);
         self
     }
 
     /// Passes a node's report to `sink` each time the node has processed a batch of inputs.
     #[must_use]
     pub fn with_reports(mut self, sink: ReportSink<'a>) -> Self {
-        self.reports = Some(sink);
+        self.ctx.trace.enable_reports(sink);
         self
     }
 
     /// Installs a callback that suggests remedies when writes stall.
     #[must_use]
+    #[cfg(test)]
     pub fn with_stall_observer(mut self, observer: StallObserver<'a>) -> Self {
-        self.stalls = Stalls::with_observer(observer);
+        self.observer = Some(Observer::for_stalls(observer));
         self
     }
 
     /// Installs a callback that acts on the cluster at random times and receives the results.
     #[must_use]
+    #[cfg(test)]
     pub fn with_interventions(mut self, callback: InterventionCallback<'a>) -> Self {
-        self.interventions = Interventions::new(callback, self.plan.seed);
+        self.observer = Some(Observer::for_interventions(callback, self.ctx.plan.seed));
         self
     }
 
     /// Runs to the end, or to the first violation.
     #[must_use]
     pub fn run(mut self) -> RunReport {
-        let verdict = self.run_events();
-        self.flush_traces();
-        self.history.close(self.now_us);
-        self.count_session_events();
-        let fingerprint = self.trace.fingerprint();
-        let verdict = verdict.and_then(|()| self.run_disaster());
-        let violation = verdict.err().map(|violation| (*violation, self.now_us));
+        self.schedule_plan();
+        let verdict = self.run_events(u64::MAX);
+        let mut ctx = self.ctx;
+        ctx.trace.flush_node_traces();
+        self.clients.finish(&mut ctx);
+        let fingerprint = ctx.trace.fingerprint();
+        let verdict = verdict.and_then(|()| super::disasters::run(&mut ctx));
+        let violation = verdict.err().map(|violation| (*violation, ctx.now_us()));
         if let Some((violation, _)) = &violation {
-            self.trace.line(self.now_us, || violation.to_string());
+            ctx.log(|| violation.to_string());
         }
         RunReport {
-            seed: self.plan.seed,
+            seed: ctx.plan.seed,
             violation,
-            events: self.events,
-            faults: self.faults,
-            virtual_us: self.now_us,
-            answered: self.workload.answered(),
+            events: self.event_count,
+            faults: self.nemesis.injected(),
+            virtual_us: ctx.now_us(),
+            answered: self.clients.answered(),
             fingerprint,
-            coverage: self.coverage,
+            coverage: ctx.coverage,
         }
-    }
-
-    fn run_events(&mut self) -> CheckResult {
-        self.schedule_plan();
-        while let Some(Reverse((at_us, number, slot))) = self.queue.pop() {
-            self.run_event(at_us, number, slot)?;
-            if self.done {
-                break;
-            }
-        }
-        Ok(())
     }
 
     /// Schedules the initial events: node starts, client operations, faults and periodic tasks.
     pub(super) fn schedule_plan(&mut self) {
-        self.coverage.hit_if(Situation::SingleNodeCluster, self.plan.nodes == 1);
-        self.coverage.hit_if(Situation::EvenCluster, self.plan.nodes.is_multiple_of(2));
-        self.coverage.hit_if(Situation::BeyondModel, self.plan.beyond_model);
-        for host in 0..self.hosts.len() {
-            let wait_us = self.timing.below(20_000);
-            self.schedule(wait_us, SimEvent::Start { host, incarnation: 0 });
+        let Self { ctx, hosts, network, .. } = self;
+        ctx.coverage.hit_if(Situation::SingleNodeCluster, ctx.plan.nodes == 1);
+        ctx.coverage.hit_if(Situation::EvenCluster, ctx.plan.nodes.is_multiple_of(2));
+        ctx.coverage.hit_if(Situation::BeyondModel, ctx.plan.beyond_model);
+        for host in hosts.iter() {
+            let wait_us = ctx.timing.below(20_000);
+            host.start_later(ctx, wait_us);
         }
-        for client in 0..self.plan.clients as usize {
-            let wait_us = self.timing.below(300_000);
-            self.schedule(wait_us, SimEvent::Invoke { client });
+        for client in 0..ctx.plan.clients as usize {
+            let wait_us = ctx.timing.below(300_000);
+            ctx.schedule(wait_us, SimEvent::Invoke { client });
         }
-        for fault_index in 0..self.plan.faults.len() {
-            let at_us = self.plan.faults[fault_index].at_us;
-            self.schedule(at_us, SimEvent::Fault { fault_index, involved: None });
+        for fault_index in 0..ctx.plan.faults.len() {
+            let at_us = ctx.plan.faults[fault_index].at_us;
+            ctx.schedule(at_us, SimEvent::Fault { fault_index, involved: None });
         }
-        self.schedule_upgrades();
-        self.schedule_local_read();
-        self.schedule_cpu_stall();
-        self.schedule_stall_poll();
-        self.schedule_interventions();
-        self.schedule_dir_replacement();
-        self.schedule_dialing();
-        let mut rules = self.net.rules().clone();
-        self.plan.baseline.apply_loss(&mut rules, &self.pairs(|_, _| true));
-        self.net.set_rules(rules);
-        self.schedule(self.plan.faults_us, SimEvent::EndOfFaults);
-    }
-
-    /// Runs the event in `slot`, if the slot is still occupied.
-    fn run_event(&mut self, at_us: u64, number: u64, slot: u32) -> CheckResult {
-        let Some(event) = self.slots[slot as usize].take() else { return Ok(()) };
-        self.free.push(slot);
-        self.now_us = at_us;
-        self.events += 1;
-        self.trace.add_to_fingerprint([at_us, number]);
-        self.handle(event)?;
-        self.flush_traces();
-        Ok(())
-    }
-
-    /// Returns the time at which the next event is due.
-    pub(super) fn next_us(&self) -> Option<u64> {
-        self.queue.peek().map(|Reverse((at_us, ..))| *at_us)
+        schedule_upgrades(ctx, hosts);
+        self.local_reads.schedule_next(ctx);
+        schedule_cpu_stall(ctx);
+        #[cfg(test)]
+        if let Some(observer) = &mut self.observer {
+            observer.start(ctx);
+        }
+        if let Some(replacement) = &mut self.dir_replacement {
+            replacement.schedule(ctx);
+        }
+        network.schedule_dialing(ctx);
+        network.heal_all();
+        ctx.schedule(ctx.plan.faults_us, SimEvent::EndOfFaults);
     }
 
     /// Runs all events that are due by `now_us`, and advances the virtual time to it.
     pub(super) fn run_until(&mut self, now_us: u64) -> CheckResult {
-        while !self.done && self.next_us().is_some_and(|at_us| at_us <= now_us) {
-            let Some(Reverse((at_us, number, slot))) = self.queue.pop() else { break };
-            self.run_event(at_us, number, slot)?;
-        }
-        self.now_us = now_us.max(self.now_us);
+        self.run_events(now_us)?;
+        self.ctx.queue.advance_to(now_us);
         Ok(())
     }
 
-    fn flush_traces(&mut self) {
-        if let Some(traces) = &mut self.node_traces {
-            traces.flush();
+    fn run_events(&mut self, deadline_us: u64) -> CheckResult {
+        while !self.ctx.is_over()
+            && let Some((sequence, event)) = self.ctx.queue.pop(deadline_us)
+        {
+            self.event_count += 1;
+            self.ctx.trace.add_to_fingerprint([self.ctx.now_us(), sequence]);
+            self.handle(event)?;
+            self.ctx.trace.flush_node_traces();
         }
-    }
-
-    /// Returns whether the run has finished without a violation.
-    pub(super) const fn is_over(&self) -> bool {
-        self.done
-    }
-
-    /// Ends the run without a violation.
-    pub(super) fn finish(&mut self) {
-        self.done = true;
-    }
-
-    /// Returns the time by which all messages in flight, slow state machine work and failing
-    /// snapshot writes will have completed.
-    pub(super) fn last_disruption_us(&self) -> u64 {
-        let is_disruptive = |slot: u32| match &self.slots[slot as usize] {
-            Some(SimEvent::SnapshotDone { result, .. }) => *result != DiskStatus::Done,
-            event => matches!(event, Some(SimEvent::Deliver { .. } | SimEvent::Work { .. })),
-        };
-        self.queue
-            .iter()
-            .filter(|Reverse((.., slot))| is_disruptive(*slot))
-            .map(|Reverse((at_us, ..))| *at_us)
-            .max()
-            .unwrap_or(0)
-    }
-
-    /// Schedules an event to run after `wait_us`.
-    pub(super) fn schedule(&mut self, wait_us: u64, event: SimEvent) {
-        let slot = if let Some(slot) = self.free.pop() {
-            self.slots[slot as usize] = Some(event);
-            slot
-        } else {
-            self.slots.push(Some(event));
-            self.slots.len() as u32 - 1
-        };
-        self.scheduled += 1;
-        self.queue.push(Reverse((self.now_us + wait_us, self.scheduled, slot)));
+        Ok(())
     }
 
     fn handle(&mut self, event: SimEvent) -> CheckResult {
-        if event.incarnation().is_some_and(|(host, incarnation)| self.hosts[host].incarnation != incarnation) {
-            return Ok(());
-        }
+        let Self { ctx, hosts, network, clients, nemesis, healing, .. } = self;
+        let mut actions = Vec::new();
         match event {
-            SimEvent::Tick { host, incarnation } => {
-                let wait_us = self.hosts[host].clock.tick_us();
-                self.schedule(wait_us, SimEvent::Tick { host, incarnation });
-                self.send_input(host, NodeInput::Tick)
+            SimEvent::Host { host, incarnation, task } => {
+                if hosts[host].incarnation() == incarnation {
+                    self.run_host_task(host, task)?;
+                }
             }
-            SimEvent::Deliver { envelope, receiver_incarnation } => self.deliver(envelope, receiver_incarnation),
-            SimEvent::Turn { host, .. } => self.run_batched_turn(host),
-            SimEvent::Synced { host, point, result, survives, .. } => self.finish_sync(host, point, result, survives),
-            SimEvent::SnapshotDone { host, request, digest, frozen, result, .. } => {
-                self.snapshot_done(host, request, digest, frozen, result)
+            SimEvent::Deliver { envelope, receiver_incarnation } => self.deliver(envelope, receiver_incarnation)?,
+            SimEvent::Dial => network.dial_all(ctx, hosts),
+
+            SimEvent::Invoke { client } => clients.invoke(ctx, client),
+            SimEvent::RequestArrives { operation, host } => {
+                actions.extend(clients.deliver_request(ctx, hosts, operation, host));
             }
-            SimEvent::Restore { host, meta, .. } => self.restore(host, meta),
-            SimEvent::Chunk { host, request, .. } => self.read_snapshot_chunk(host, request),
-            SimEvent::Work { host, machine, .. } => self.finish_work(host, machine),
-            SimEvent::Start { host, .. } => self.start_node(host),
-            SimEvent::Upgrade { host } => self.upgrade(host),
-            SimEvent::Fault { fault_index, involved } => self.inject(fault_index, involved),
-            SimEvent::RequestFromStranded { host } => self.request_from_stranded_leader(host),
-            SimEvent::SecondFault { host } => self.second_fault(host),
-            SimEvent::Dial => {
-                self.dial_all();
+            SimEvent::LateCopy { host, request } => {
+                ctx.coverage.hit_if(Situation::LateCopy, hosts[host].leader_term().is_some());
+                actions.push(hosts[host].request(|ticket| NodeInput::InSession { ticket, request }));
+            }
+            SimEvent::Respond { operation, response } => clients.on_response(ctx, hosts, operation, response)?,
+            SimEvent::ClientTimeout { operation } => clients.on_response(ctx, hosts, operation, Response::Timeout)?,
+            SimEvent::LocalRead => actions.extend(self.local_reads.read(ctx, hosts, clients)?),
+
+            SimEvent::Fault { fault_index, involved } => {
+                if let Some(fault) = nemesis.activate(ctx, fault_index, involved) {
+                    actions = nemesis.inject(ctx, hosts, network, fault, involved);
+                    self.report_planned(0, || HostEventKind::Planned(fault.to_string()));
+                }
+            }
+            SimEvent::Heal { heal, generation } => actions.extend(nemesis.heal(ctx, hosts, network, heal, generation)),
+            SimEvent::CpuStall => nemesis.stall_cpu(ctx, hosts),
+            SimEvent::Upgrade { host } => actions.extend(upgrade(ctx, hosts, host)),
+            SimEvent::RequestFromStranded { host } => {
+                actions.extend(request_from_stranded_leader(ctx, hosts, network, host));
+            }
+            SimEvent::ReplaceDataDir => self.replace_data_dir()?,
+
+            SimEvent::EndOfFaults if ctx.observer.suspends_faults => ctx.schedule(SECOND, SimEvent::EndOfFaults),
+            SimEvent::EndOfFaults if ctx.observer.is_installed => ctx.finish(),
+            SimEvent::EndOfFaults => {
+                nemesis.stop();
+                actions = healing.begin(ctx, hosts, network);
+            }
+            SimEvent::CheckProgress => actions = healing.check_progress(ctx, hosts, network, clients)?,
+            SimEvent::SecondFault { host } => actions.extend(healing.second_fault(ctx, hosts, host)),
+            #[cfg(test)]
+            SimEvent::Observer(event) => {
+                if let Some(observer) = &mut self.observer {
+                    actions = observer.handle(ctx, hosts, network, clients, nemesis, event)?;
+                }
+            }
+        }
+        self.perform_all(actions)
+    }
+
+    fn run_host_task(&mut self, index: usize, task: HostTask) -> CheckResult {
+        let ctx = &mut self.ctx;
+        let host = &mut self.hosts[index];
+        match task {
+            HostTask::Start => self.start_node(index),
+            HostTask::Tick => {
+                host.schedule_tick(ctx);
+                self.send_input(index, NodeInput::Tick)
+            }
+            HostTask::ProcessInputs => self.process_queued_inputs(index),
+            HostTask::Synced { point, result, survives } => {
+                let actions = host.finish_sync(ctx, point, result, survives)?;
+                self.perform_all(actions)
+            }
+            HostTask::SnapshotWritten { request, digest, frozen, result } => {
+                let action = host.finish_snapshot(ctx, request, digest, frozen, result)?;
+                self.perform_all(action)
+            }
+            HostTask::Restore(meta) => {
+                let action = host.begin_restore(ctx, meta)?;
+                self.perform_all(action)?;
+                self.hosts[index].end_restore();
                 Ok(())
             }
-            SimEvent::Heal { heal, era } if era == self.era => self.heal(heal),
-            SimEvent::Invoke { client } => {
-                self.invoke(client);
-                Ok(())
+            HostTask::ReadChunk(request) => {
+                let action = host.read_snapshot_chunk(ctx, request);
+                self.perform_all(action)
             }
-            SimEvent::LocalRead => self.local_read(),
-            SimEvent::CpuStall => {
-                self.stall_cpu();
-                Ok(())
+            HostTask::Work(mut machine) => {
+                let mut is_first = true;
+                machine.work(&mut || std::mem::take(&mut is_first) || ctx.timing.chance(2, 3));
+                self.send_input(index, NodeInput::Worked(machine))
             }
-            SimEvent::RequestArrives { operation, host } => self.arrive(operation, host),
-            SimEvent::LateCopy { host, request } => self.late_copy(host, request),
-            SimEvent::Respond { operation, response } => self.on_response(operation, response),
-            SimEvent::GiveUp { operation } => self.give_up(operation),
-            SimEvent::EndOfFaults if self.stalls.is_recovering() || self.interventions.is_in_progress() => {
-                self.schedule(1_000_000, SimEvent::EndOfFaults);
-                Ok(())
-            }
-            SimEvent::EndOfFaults if self.is_observed() => {
-                self.finish();
-                Ok(())
-            }
-            SimEvent::EndOfFaults => self.begin_healing(),
-            SimEvent::PollStalls => self.poll_stalls(),
-            SimEvent::Intervention => self.step_intervention(),
-            SimEvent::Write => self.submit_background_write(),
-            SimEvent::ReplaceDataDir => self.replace_data_dir(),
-            SimEvent::CheckProgress => self.check_progress(),
-            SimEvent::Heal { .. } => Ok(()),
         }
     }
 
+    fn perform_all(&mut self, actions: impl IntoIterator<Item = Action>) -> CheckResult {
+        actions.into_iter().try_for_each(|action| self.perform(action))
+    }
+
+    fn perform(&mut self, action: Action) -> CheckResult {
+        let Self { ctx, hosts, .. } = self;
+        match action {
+            Action::Input { host, input } => self.send_input(host, input)?,
+            Action::Crash { host, power, down_us } => self.crash(host, power, down_us)?,
+            Action::Halt { host, reason } => self.halt(host, reason)?,
+            #[cfg(test)]
+            Action::Start { host } => self.start_node(host)?,
+            Action::StartLater { host, wait_us } => hosts[host].start_later(ctx, wait_us),
+            Action::Pause { host, for_us } => self.nemesis.pause(ctx, hosts, host, for_us),
+            Action::Resume { host } => self.resume(host)?,
+            Action::StartWriting { host } => hosts[host].start_writing(ctx)?,
+            Action::BreakDisk { host, fault } => hosts[host].break_disk(ctx, fault),
+            Action::HealDisk { host } => hosts[host].heal_disk(ctx)?,
+            Action::DamageDisk { host, damage } => hosts[host].damage_disk(ctx, damage),
+            Action::RollBackDisk { host, copy } => hosts[host].roll_back_disk(ctx, copy),
+            Action::Probe => self.healing.send_probe(ctx, hosts, &mut self.clients),
+            Action::Announce { host, description } => self.report_planned(host, || HostEventKind::Planned(description)),
+            Action::Schedule { wait_us, event } => ctx.schedule(wait_us, event),
+        }
+        Ok(())
+    }
+}
+
+// Passing inputs to nodes and routing their outputs.
+impl World<'_> {
     fn deliver(&mut self, envelope: Envelope, receiver_incarnation: u64) -> CheckResult {
-        let sender = envelope.from.0 as usize - 1;
-        let host = envelope.to.0 as usize - 1;
-        if !self.hosts[host].is_up() || !self.is_admitted(sender, host) {
+        if !self.network.admit(&mut self.ctx, &self.hosts, &envelope) {
             return Ok(());
         }
-        self.coverage.hit_if(Situation::MessageToNewIncarnation, self.hosts[host].incarnation != receiver_incarnation);
-        self.record_peer_settings(sender, host);
-        self.count_arrival(host, &envelope.message);
-        self.record_received(&envelope);
-        self.send_input(host, NodeInput::Receive(envelope))
+        self.hosts.record_arrival(&mut self.ctx, &envelope, receiver_incarnation);
+        self.send_input(host_index(envelope.to), NodeInput::Receive(envelope))
     }
 
-    /// Returns whether a stall observer or an intervention callback is installed. Such callbacks
-    /// see only the nodes' reports, and must explain or predict the run from those.
-    pub(super) const fn is_observed(&self) -> bool {
-        self.stalls.has_observer() || self.interventions.are_enabled()
-    }
-
-    /// Hands a message to the network.
-    pub(super) fn send(&mut self, mut envelope: Envelope) {
-        let from = envelope.from;
-        let to = envelope.to;
-        let kind = envelope.message.kind();
-        self.trace.add_to_fingerprint([from.0 << 32 | to.0, envelope.number, kind as u64]);
-        if !self.translate(&mut envelope) || !self.try_connect(from, to) {
-            return;
+    /// Passes an input to a node. The input is queued if the node is paused or the plan batches
+    /// inputs, and is processed immediately otherwise.
+    pub(super) fn send_input(&mut self, host: usize, input: NodeInput) -> CheckResult {
+        if self.hosts[host].is_up() && !self.hosts[host].is_paused() && self.ctx.plan.batch_us == 0 {
+            return self.turn(host, std::iter::once(input));
         }
-        self.message_faults.save_for_replay(&envelope);
-        let fate = self.net.decide(from, to, kind, self.now_us);
-        match self.net.queue(from, to, envelope.message.cost_bytes(), self.now_us, fate) {
-            Fate::Drop { reason } => {
-                self.record_sent(&envelope, None);
-                self.record_dropped(from, to, kind);
-                match reason {
-                    DropReason::Cut => {}
-                    DropReason::CutKind => self.coverage.hit(Situation::KindCut),
-                    DropReason::Loss => self.coverage.hit(Situation::MessageLost),
-                    DropReason::Damage => self.record_damaged(to),
-                }
-                self.trace.line(self.now_us, || format!("{from} ⇥ {to} {}", envelope.message));
+        self.hosts[host].queue_input(&mut self.ctx, input);
+        Ok(())
+    }
+
+    fn process_queued_inputs(&mut self, host: usize) -> CheckResult {
+        let Some(inputs) = self.hosts[host].take_queued_inputs(&mut self.ctx) else { return Ok(()) };
+        self.turn(host, inputs)
+    }
+
+    /// Runs a node on one batch of inputs, checks its outputs and then executes them.
+    fn turn(&mut self, host: usize, inputs: impl IntoIterator<Item = NodeInput>) -> CheckResult {
+        if let Some(driver) = &mut self.driver {
+            driver.set_last_host(host);
+        }
+        let mut outputs = std::mem::take(&mut self.output_buffer);
+        self.hosts[host].run_node(&mut self.ctx, self.network.is_excluded(host), inputs, &mut outputs)?;
+        self.check_turn(host, &outputs)
+            .inspect_err(|_| self.clients.record_last_answers(&self.ctx, &self.hosts[host], &outputs))?;
+        if !outputs.is_empty() {
+            self.execute_all(host, &mut outputs)?;
+            self.stop_if_removed(host)?;
+        }
+        self.output_buffer = outputs;
+        self.hosts[host].start_writing(&mut self.ctx)
+    }
+
+    fn check_turn(&mut self, host: usize, outputs: &[NodeOutput]) -> CheckResult {
+        let Self { ctx, hosts, network, .. } = self;
+        let led_before = hosts[host].role() == Some(Role::Leader);
+        let status = hosts[host].refresh_status(outputs);
+        if let Some(status) = &status
+            && !outputs.is_empty()
+            && hosts[host].is_modeled(ctx)
+        {
+            hosts.check_outputs(ctx, network.rules(), host, led_before, status, outputs)?;
+        }
+        for output in outputs {
+            let NodeOutput::Event(event) = output else { continue };
+            self.healing.check_event(ctx, hosts, host, &event.kind)?;
+            self.nemesis.fire_trigger(ctx, host, &event.kind);
+            if matches!(event.kind, EventKind::BecameCandidate | EventKind::BecameLeader) {
+                network.message_faults().replay_earlier_terms(ctx, node_id(host), hosts[host].term());
             }
-            Fate::Deliver { due_us, again_us } => {
-                self.trace.line(self.now_us, || &envelope);
-                if self.try_hold(&envelope) {
-                    return;
+        }
+        hosts[host].check_invariants(ctx, network.is_excluded(host), status.as_ref(), outputs)
+    }
+
+    /// Executes a node's outputs in order, stopping early if a planned crash occurs.
+    fn execute_all(&mut self, host: usize, outputs: &mut Vec<NodeOutput>) -> CheckResult {
+        for (position, output) in outputs.drain(..).enumerate() {
+            if let Some(PlannedCrash { power, down_us, .. }) = self.hosts[host].count_down_to_crash() {
+                self.ctx.coverage.hit_if(Situation::CrashBetweenOutputs, position > 0);
+                self.crash(host, power, (!self.is_driven()).then_some(down_us))?;
+                if self.is_driven() {
+                    self.notify_driver(host, HostEventKind::Crashed);
                 }
-                let due_us = self.apply_message_faults(&mut envelope, due_us);
-                self.record_sent(&envelope, Some(due_us));
-                let receiver_incarnation = self.hosts[to.0 as usize - 1].incarnation;
-                if let Some(again_us) = again_us {
-                    self.coverage.hit(Situation::MessageDuplicated);
-                    let envelope = envelope.clone();
-                    self.schedule(
-                        again_us.saturating_sub(self.now_us),
-                        SimEvent::Deliver { envelope, receiver_incarnation },
-                    );
-                }
-                self.schedule(due_us.saturating_sub(self.now_us), SimEvent::Deliver { envelope, receiver_incarnation });
+                break;
             }
+            self.execute(host, output)?;
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, host: usize, output: NodeOutput) -> CheckResult {
+        let Self { ctx, hosts, .. } = self;
+        let output = match &mut self.driver {
+            Some(driver) => driver.route_output(ctx, host, output)?,
+            None => Some(output),
+        };
+        let Some(output) = output else { return Ok(()) };
+        #[cfg(test)]
+        if let Some(observer) = &mut self.observer {
+            observer.on_output(host, &output);
+        }
+        match output {
+            NodeOutput::Send(envelope) => self.network.send(ctx, hosts, envelope),
+            NodeOutput::Answer(ticket, outcome) => {
+                self.healing.check_answer(ctx, hosts, host, ticket, &outcome)?;
+                if let Some(operation) = hosts[host].finish_request(ctx, ticket, &outcome) {
+                    self.clients.respond(ctx, operation, Response::Outcome(outcome));
+                }
+            }
+            NodeOutput::Transferred(_, outcome) => {
+                ctx.coverage.hit(match outcome {
+                    Ok(_) => Situation::TransferDone,
+                    Err(TransferError::TookTooLong(_)) => Situation::TransferFailed,
+                    Err(_) => Situation::TransferRefused,
+                });
+                self.healing.record_transfer(outcome);
+            }
+            output => hosts[host].execute(ctx, output),
+        }
+        Ok(())
+    }
+}
+
+// Starting and stopping nodes.
+impl World<'_> {
+    /// Starts a node, and tells all running nodes which format versions their peers support.
+    fn start_node(&mut self, host: usize) -> CheckResult {
+        self.boot(host)?;
+        if self.healing.keeps_disk_stalled(host) {
+            self.hosts[host].break_disk(&self.ctx, DiskFault::Stall);
+        }
+        let actions = self.hosts.exchange_versions(&mut self.ctx, host);
+        self.perform_all(actions)
+    }
+
+    /// Starts a node from the contents of its disk.
+    pub(super) fn boot(&mut self, host: usize) -> CheckResult {
+        let Self { ctx, hosts, network, .. } = self;
+        if hosts[host].is_permanently_down() || hosts[host].is_up() {
+            return Ok(());
+        }
+        if let Some(replacement) = &mut self.dir_replacement {
+            replacement.maybe_copy(hosts, network, host);
+        }
+        network.record_store_start(host);
+        let Some((storage, recovered)) = hosts[host].open_disk(ctx)? else {
+            let reason = "its store has lost the vote of its node, so it cannot run again";
+            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), HaltReason::Corrupt));
+            return Ok(());
+        };
+        hosts[host].boot(ctx, storage, recovered, network.has_met_peers(host))?;
+        if !hosts[host].is_up() {
+            return Ok(());
+        }
+        network.on_node_started(ctx, host);
+        self.notify_driver(host, HostEventKind::Started);
+        // Run the node once without inputs, so that it reports what it found on disk.
+        self.turn(host, std::iter::empty())
+    }
+
+    /// Crashes a node, and restarts it after `down_us` if that is set. If `power` is set, the host
+    /// loses power and unsynced writes may be lost.
+    pub(super) fn crash(&mut self, host: usize, power: bool, down_us: Option<u64>) -> CheckResult {
+        let Some(unanswered) = self.hosts.crash(&mut self.ctx, host, power)? else { return Ok(()) };
+        if let Some(driver) = &mut self.driver {
+            driver.drop_pending_requests(host);
+        }
+        for operation in unanswered {
+            self.clients.respond(&mut self.ctx, operation, Response::Disconnected);
+        }
+        if let Some(down_us) = down_us {
+            self.hosts[host].start_later(&mut self.ctx, down_us);
+        }
+        self.report_planned(host, || HostEventKind::Crashed);
+        Ok(())
+    }
+
+    /// Stops a node after a disk failure. In a seeded run, the disk is then healed and the node
+    /// restarts later.
+    fn halt(&mut self, host: usize, reason: &str) -> CheckResult {
+        self.hosts[host].trace_halt(&mut self.ctx, reason);
+        if self.is_driven() {
+            // The external driver decides when to heal the disk and restart the node.
+            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), HaltReason::OnPurpose));
+            return self.crash(host, true, None);
+        }
+        let down_us = 100_000 + self.ctx.timing.below(900_000);
+        self.crash(host, true, Some(down_us).filter(|_| !self.ctx.observer.suspends_restarts))?;
+        self.hosts[host].set_disk_rules(self.ctx.plan.disk.clone());
+        Ok(())
+    }
+
+    /// Stops a node that has learned of its removal, as a real node would. Sometimes restarts it,
+    /// as a process supervisor would.
+    fn stop_if_removed(&mut self, host: usize) -> CheckResult {
+        let is_removed = |node: &Node| matches!(node.ended(), Some((_, HaltReason::Removed)));
+        if self.is_driven() || self.ctx.observer.is_installed || !self.hosts[host].node().is_some_and(is_removed) {
+            return Ok(());
+        }
+        let restarts = !self.ctx.is_healing() && self.ctx.timing.chance(1, 4);
+        self.ctx.coverage.hit_if(Situation::RemovedNodeEnded, !restarts);
+        if !restarts {
+            self.hosts[host].retire();
+        }
+        self.crash(host, false, restarts.then_some(300_000))
+    }
+
+    pub(super) fn resume(&mut self, host: usize) -> CheckResult {
+        let was_paused = self.hosts[host].is_paused();
+        self.hosts[host].set_paused(false);
+        self.ctx
+            .coverage
+            .hit_if(Situation::ResumedWithBacklog, was_paused && self.hosts[host].role() != Some(Role::Leader));
+        self.process_queued_inputs(host)
+    }
+
+    fn replace_data_dir(&mut self) -> CheckResult {
+        let Self { ctx, hosts, network, dir_replacement: Some(replacement), .. } = self else { return Ok(()) };
+        let Some(crash) = replacement.crash_victim(ctx, hosts, network) else { return Ok(()) };
+        self.perform(crash)?;
+        if let Some(replacement) = self.dir_replacement.take() {
+            replacement.replace(&mut self.ctx, &mut self.hosts, &mut self.network);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the external driver is the only source of requests and faults.
+    fn is_driven(&self) -> bool {
+        self.driver.as_ref().is_some_and(|driver| !driver.follows_plan())
+    }
+
+    /// Reports an event caused by the seeded plan, if a driver is observing that plan.
+    fn report_planned(&mut self, host: usize, event: impl FnOnce() -> HostEventKind) {
+        if self.driver.as_ref().is_some_and(Driver::follows_plan) {
+            self.notify_driver(host, event());
         }
     }
 
-    /// Returns an empty buffer for a node's outputs, reusing an earlier allocation.
-    pub(super) fn take_outputs(&mut self) -> Vec<NodeOutput> {
-        std::mem::take(&mut self.outputs)
-    }
-
-    pub(super) fn keep_outputs(&mut self, mut outputs: Vec<NodeOutput>) {
-        outputs.clear();
-        self.outputs = outputs;
-    }
-
-    /// Returns the id of a host's node.
-    pub(super) fn id(host: usize) -> NodeId {
-        NodeId(host as u64 + 1)
-    }
-
-    /// Returns the host of the running leader with the highest term.
-    pub(super) fn leader(&self) -> Option<usize> {
-        let leading = self.hosts.iter().enumerate().filter_map(|(index, host)| Some((host.leader_term()?, index)));
-        leading.max().map(|(_, index)| index)
+    pub(super) fn notify_driver(&mut self, host: usize, kind: HostEventKind) {
+        if let Some(driver) = &mut self.driver {
+            driver.notify(&self.ctx, host, kind);
+        }
     }
 }

@@ -5,13 +5,15 @@ use crate::machine::kv::{KvCommand, KvQuery};
 use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::rng::Rng;
 use crate::raft::{Configuration, MemberChange, MessageKind, NodeId, Options, Status, Ticket};
+use crate::sim::context::Checked;
 use crate::sim::coverage::Coverage;
-use crate::sim::driven::{DrivenPlan, DriverState, HostEventKind};
-use crate::sim::handshakes::{Handshakes, PeerRecords};
-use crate::sim::plan::{MS, SECOND, spread};
+use crate::sim::driven::{DrivenPlan, Driver, HostEventKind};
+use crate::sim::host::{Host, node_id};
+use crate::sim::network::PeerRecords;
+use crate::sim::plan::{MS, SECOND, log_uniform};
 use crate::sim::world::World;
 use crate::storage::memory::MemoryDisk;
-use crate::transport::faults::{LinkRule, Links, Rules};
+use crate::transport::faults::LinkRule;
 
 /// The hosts that form the cluster.
 pub(super) const ALL: [usize; 3] = [0, 1, 2];
@@ -20,7 +22,6 @@ pub(super) const SPARE: usize = 3;
 
 const TIMEOUT_US: u64 = 20 * SECOND;
 
-type Checked<T> = Result<T, Box<Violation>>;
 pub(super) type DataDirectory = (MemoryDisk, PeerRecords);
 
 pub(super) struct ScriptedCluster<'a> {
@@ -42,14 +43,14 @@ impl ScriptedCluster<'_> {
         options.append_entries_max = [1, 256][rng.below(2) as usize];
         options.leases = rng.chance(1, 2);
         let seed = rng.next_u64();
-        let link_delay_us = spread(&mut rng, 100, 4 * MS);
+        let link_delay_us = log_uniform(&mut rng, 100, 4 * MS);
         let spares = SPARE as u64 + 1 - founders;
         let plan = DrivenPlan { seed, nodes: founders, spares, options, client_timeout_ticks: 100, link_delay_us };
         let mut world = World::new(plan.run_plan(), None);
-        world.now_us = now_us;
-        world.is_disaster = true;
-        world.driven = Some(DriverState::default());
-        world.handshakes = Some(Handshakes::new(world.hosts.len()));
+        world.ctx.queue.advance_to(now_us);
+        world.hosts.iter_mut().for_each(Host::disable_checker);
+        world.driver = Some(Driver::default());
+        world.network.enable_handshakes(None);
         Self { world, rng, coverage: Coverage::default() }
     }
 
@@ -66,12 +67,12 @@ impl ScriptedCluster<'_> {
     }
 
     pub(super) fn run_for(&mut self, us: u64) -> CheckResult {
-        self.world.run_until(self.world.now_us + us)
+        self.world.run_until(self.world.ctx.now_us() + us)
     }
 
     pub(super) fn wait_for<T>(&mut self, description: &str, find: impl Fn(&Self) -> Option<T>) -> Checked<T> {
-        let deadline_us = self.world.now_us + TIMEOUT_US;
-        while self.world.now_us < deadline_us {
+        let deadline_us = self.world.ctx.now_us() + TIMEOUT_US;
+        while self.world.ctx.now_us() < deadline_us {
             if let Some(found) = find(self) {
                 return Ok(found);
             }
@@ -85,43 +86,47 @@ impl ScriptedCluster<'_> {
 
     pub(super) fn start(&mut self, hosts: &[usize]) -> CheckResult {
         hosts.iter().try_for_each(|host| self.world.boot(*host))?;
-        self.world.redial();
+        self.redial();
         Ok(())
     }
 
     /// Kills nodes or cuts their power, and waits for their last messages to arrive.
     pub(super) fn stop(&mut self, hosts: &[usize]) -> CheckResult {
-        hosts.iter().try_for_each(|host| self.world.crash_for(*host, self.rng.chance(1, 2), None))?;
+        hosts.iter().try_for_each(|host| self.world.crash(*host, self.rng.chance(1, 2), None))?;
         self.run_for(20 * MS)
     }
 
     /// Drops the messages to and from a host: all of them, or only those of the given kind.
     pub(super) fn cut(&mut self, host: usize, kind: Option<MessageKind>) {
-        let mut rules = self.world.net.rules().clone();
-        for (from, to) in self.world.pairs(|from, to| from == host || to == host) {
-            rules.set(Links::One { from, to }, LinkRule::Cut { kind });
-        }
-        self.world.net.set_rules(rules);
+        let links = self.world.network.links(|from, to| from == host || to == host);
+        self.world.network.add_rule(&links, LinkRule::Cut { kind });
     }
 
     pub(super) fn heal(&mut self) {
-        self.world
-            .net
-            .set_rules(Rules::new(self.world.hosts.iter().map(|host| host.id), self.world.plan.base_delay_us));
-        self.world.redial();
+        self.world.network.heal_all();
+        self.redial();
     }
 
-    pub(super) fn records(&mut self, host: usize) -> &mut PeerRecords {
-        &mut self.world.handshakes.as_mut().expect("a scripted cluster has handshakes").records[host]
+    /// Makes every running node repeat the handshake with each member of its configuration.
+    pub(super) fn redial(&mut self) {
+        let World { ctx, hosts, network, .. } = &mut self.world;
+        let rules = network.rules().clone();
+        network.handshakes_mut().redial(ctx, hosts, &rules);
     }
 
-    pub(super) fn copy_directory(&mut self, host: usize) -> DataDirectory {
-        (self.world.hosts[host].disk.copy_after_crash(), self.records(host).clone())
+    pub(super) fn check_first_start(&self, host: usize) -> Result<(), NodeId> {
+        let World { hosts, network, .. } = &self.world;
+        network.handshakes().check_first_start(hosts, network.rules(), host)
     }
 
-    pub(super) fn replace_directory(&mut self, host: usize, directory: DataDirectory) {
-        self.world.trace.line(self.world.now_us, || format!("the data directory of {} is replaced", World::id(host)));
-        (self.world.hosts[host].disk, *self.records(host)) = directory;
+    pub(super) fn copy_directory(&self, host: usize) -> DataDirectory {
+        (self.world.hosts[host].disk.copy_after_crash(), self.world.network.handshakes().copy_records(host))
+    }
+
+    pub(super) fn replace_directory(&mut self, host: usize, (disk, records): DataDirectory) {
+        self.world.ctx.log(|| format!("the data directory of {} is replaced", node_id(host)));
+        self.world.hosts[host].disk = disk;
+        self.world.network.handshakes_mut().replace_records(host, records);
     }
 
     /// Waits until one of `hosts` is the leader and all have applied its whole log. Returns the
@@ -141,11 +146,11 @@ impl ScriptedCluster<'_> {
 
     /// Sends a request, and returns whether it succeeded.
     fn request(&mut self, host: usize, input: impl FnOnce(Ticket) -> NodeInput) -> Checked<bool> {
-        self.world.driven = Some(DriverState::default());
+        self.world.driver = Some(Driver::default());
         let ticket = self.world.hosts[host].new_ticket();
         self.world.send_input(host, input(ticket))?;
         self.wait_for("an answer", |cluster| {
-            cluster.world.driven.as_ref()?.events.iter().find_map(|event| match &event.kind {
+            cluster.world.driver.as_ref()?.events().iter().find_map(|event| match &event.kind {
                 HostEventKind::Answered(_, outcome) => {
                     Some(matches!(outcome, ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }))
                 }
@@ -162,7 +167,7 @@ impl ScriptedCluster<'_> {
     pub(super) fn write(&mut self, leader: usize, count: u64) -> CheckResult {
         for _ in 0..count {
             if !self.try_write(leader)? {
-                return broken(Property::Liveness, || format!("a write to the leader {} failed", World::id(leader)));
+                return broken(Property::Liveness, || format!("a write to the leader {} failed", node_id(leader)));
             }
         }
         Ok(())
@@ -187,19 +192,19 @@ impl ScriptedCluster<'_> {
 
     /// Starts `host` and adds it as a voter to the cluster formed by `members`.
     pub(super) fn join(&mut self, members: &[usize], host: usize) -> CheckResult {
-        let node = World::id(host);
+        let node = node_id(host);
         let all = [members, &[host]].concat();
         self.start(&[host])?;
         self.change(members, &MemberChange::Add { node, address: String::new() })?;
         self.change(&all, &MemberChange::Promote(node))?;
         self.converge(&all)?;
-        self.world.redial();
+        self.redial();
         Ok(())
     }
 
     /// Forms a three-node cluster and commits some writes. Returns the leader, then the followers.
     pub(super) fn form(&mut self) -> Checked<[usize; 3]> {
-        let founders = self.world.plan.nodes as usize;
+        let founders = self.world.ctx.plan.nodes as usize;
         self.start(&ALL[..founders])?;
         (founders..ALL.len()).try_for_each(|host| self.join(&ALL[..host], host))?;
         let leader = self.converge(&ALL)?;

@@ -13,7 +13,7 @@ use crate::raft::{
     Batch, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, Message, SnapshotMeta, Status, Term,
 };
 use crate::sim::coverage::Situation;
-use crate::sim::world::World;
+use crate::sim::host::{host_index, node_id};
 
 /// Builds messages for a cluster whose nodes all have the same, fully committed log.
 struct Forger {
@@ -27,8 +27,8 @@ struct Forger {
 impl Forger {
     fn envelope(&self, from: usize, to: usize, message: Message) -> Envelope {
         Envelope {
-            from: World::id(from),
-            to: World::id(to),
+            from: node_id(from),
+            to: node_id(to),
             epoch: Epoch(1),
             number: 0,
             term: self.status.last.term,
@@ -37,7 +37,7 @@ impl Forger {
     }
 
     /// Returns a position whose index and term are offset from those of the last log entry.
-    fn at(&self, indexes: i64, terms: i64) -> LogPosition {
+    fn position(&self, indexes: i64, terms: i64) -> LogPosition {
         let LogPosition { index, term } = self.status.last;
         LogPosition::new(index.0.saturating_add_signed(indexes), term.0.saturating_add_signed(terms))
     }
@@ -84,18 +84,18 @@ impl Forger {
 
     /// Returns malformed messages, each paired with the host that should receive it.
     fn malformed(&self) -> Vec<(usize, Envelope)> {
-        let last = self.at(0, 0);
-        let beyond = self.at(1, 0).index;
-        let valid = self.append(last, None, Some(self.at(1, 0)));
+        let last = self.position(0, 0);
+        let beyond = self.position(1, 0).index;
+        let valid = self.append(last, None, Some(self.position(1, 0)));
         let lost = |from, had, your_epoch| self.envelope(from, self.follower, Message::LostEntries { had, your_epoch });
         let to_follower = [
-            self.append(last, None, Some(self.at(2, 0))),
-            self.append(last, None, Some(self.at(1, 1))),
-            self.append(last, None, Some(self.at(1, -1))),
-            self.append(self.at(0, 1), None, None),
+            self.append(last, None, Some(self.position(2, 0))),
+            self.append(last, None, Some(self.position(1, 1))),
+            self.append(last, None, Some(self.position(1, -1))),
+            self.append(self.position(0, 1), None, None),
             self.append(LogPosition { index: Index::ZERO, ..last }, None, None),
-            self.snapshot(self.at(5, 1)),
-            Envelope { to: World::id(self.other), ..valid.clone() },
+            self.snapshot(self.position(5, 1)),
+            Envelope { to: node_id(self.other), ..valid.clone() },
             Envelope { from: valid.to, ..valid.clone() },
             Envelope { term: Term(u64::MAX), ..valid },
             lost(self.other, beyond, Epoch(1)),
@@ -124,18 +124,18 @@ impl Forger {
     /// Returns messages that each prove a violation: a second leader in the same term, different
     /// entries at the same position, or a leader that lacks a committed entry.
     fn violations(&self) -> Vec<Envelope> {
-        let heartbeat = self.append(self.at(0, 0), None, None);
+        let heartbeat = self.append(self.position(0, 0), None, None);
         let in_next_term = |envelope: Envelope| Envelope { term: envelope.term.next(), ..envelope };
         vec![
             self.envelope(self.other, self.leader, heartbeat.message.clone()),
             self.envelope(self.other, self.follower, heartbeat.message),
-            self.append(self.at(0, 0), Some(Digest(!self.chain.0)), None),
-            self.append(self.at(-1, 0), None, Some(self.at(0, 0))),
-            in_next_term(self.append(self.at(0, 1), None, None)),
-            in_next_term(self.append(self.at(-1, 0), None, Some(self.at(0, 1)))),
-            in_next_term(self.snapshot(self.at(0, 1))),
-            in_next_term(self.snapshot(self.at(-1, 1))),
-            self.snapshot(self.at(3, -1)),
+            self.append(self.position(0, 0), Some(Digest(!self.chain.0)), None),
+            self.append(self.position(-1, 0), None, Some(self.position(0, 0))),
+            in_next_term(self.append(self.position(0, 1), None, None)),
+            in_next_term(self.append(self.position(-1, 0), None, Some(self.position(0, 1)))),
+            in_next_term(self.snapshot(self.position(0, 1))),
+            in_next_term(self.snapshot(self.position(-1, 1))),
+            self.snapshot(self.position(3, -1)),
         ]
     }
 }
@@ -143,7 +143,7 @@ impl Forger {
 /// Passes messages to a node as one batch of inputs, and returns whether the node writes, sends or
 /// panics. This bypasses the invariant checks, which assume correct peers.
 fn reacts(cluster: &mut ScriptedCluster<'_>, host: usize, messages: Vec<Envelope>) -> bool {
-    let now_us = cluster.world.hosts[host].clock.now_us(cluster.world.now_us);
+    let now_us = cluster.world.hosts[host].clock.now_us(cluster.world.ctx.now_us());
     let mut reacts = false;
     let Some(node) = cluster.world.hosts[host].node_mut() else { return false };
     let turn = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -157,7 +157,7 @@ pub(super) fn run(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     // Move to a second term, so that forged positions can refer to an earlier one.
     let [other, leader, follower] = cluster.form()?;
     let ticket = cluster.world.hosts[other].new_ticket();
-    cluster.world.send_input(other, NodeInput::Transfer { ticket, to: Some(World::id(leader)) })?;
+    cluster.world.send_input(other, NodeInput::Transfer { ticket, to: Some(node_id(leader)) })?;
     cluster.converge(&[leader])?;
     cluster.write(leader, 2)?;
     cluster.converge(&[leader, follower, other])?;
@@ -170,12 +170,12 @@ pub(super) fn run(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     for (host, message) in forger.malformed() {
         let before = cluster.status(host).map(state);
         let is_ignored = !reacts(cluster, host, vec![message.clone()]) && cluster.status(host).map(state) == before;
-        require(is_ignored, || format!("{} acts on `{message}`", World::id(host)))?;
+        require(is_ignored, || format!("{} acts on `{message}`", node_id(host)))?;
     }
     cluster.coverage.hit(Situation::ForgeryIgnored);
     let violations = forger.violations();
     let proof = &violations[cluster.rng.below(violations.len() as u64) as usize];
-    let host = proof.to.0 as usize - 1;
+    let host = host_index(proof.to);
     // A node that halts must also drop its reply to an earlier message in the same batch.
     let earlier = forger.envelope(other, host, Message::PreVote { last: forger.status.last });
     let is_silent = !reacts(cluster, host, vec![earlier.clone(), proof.clone(), earlier]);

@@ -4,8 +4,8 @@ use super::cluster::{ALL, DataDirectory, SPARE, ScriptedCluster, require};
 use crate::check::CheckResult;
 use crate::raft::{Index, MemberChange};
 use crate::sim::coverage::Situation;
+use crate::sim::host::node_id;
 use crate::sim::plan::{MS, SECOND};
-use crate::sim::world::World;
 
 /// A duration that is long enough for an election to complete.
 const ELECTION_US: u64 = 700 * MS;
@@ -13,7 +13,7 @@ const ELECTION_US: u64 = 700 * MS;
 fn require_no_service(cluster: &mut ScriptedCluster<'_>, hosts: &[usize]) -> CheckResult {
     for &host in hosts {
         let serves = cluster.serves(host)? || cluster.world.hosts[host].leader_term().is_some();
-        require(!serves, || format!("{} leads or serves clients, although it has lost data", World::id(host)))?;
+        require(!serves, || format!("{} leads or serves clients, although it has lost data", node_id(host)))?;
     }
     Ok(())
 }
@@ -23,12 +23,12 @@ fn require_no_service(cluster: &mut ScriptedCluster<'_>, hosts: &[usize]) -> Che
 /// returns.
 pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.form()?;
-    let (wiped, intact) = ALL.split_at(cluster.world.plan.nodes as usize / 2 + 1);
+    let (wiped, intact) = ALL.split_at(cluster.world.ctx.plan.nodes as usize / 2 + 1);
     cluster.stop(wiped)?;
     for &host in wiped {
         cluster.replace_directory(host, DataDirectory::default());
-        require(cluster.world.check_first_start(host).is_err(), || {
-            format!("{} passes the first-start check, although an intact member is running", World::id(host))
+        require(cluster.check_first_start(host).is_err(), || {
+            format!("{} passes the first-start check, although an intact member is running", node_id(host))
         })?;
     }
     cluster.coverage.hit(Situation::FirstStartRefused);
@@ -37,7 +37,7 @@ pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     // Vary the delay, so that the intact member's refusal may also arrive during the election.
     let head_start_us = cluster.rng.below(SECOND);
     cluster.run_for(head_start_us)?;
-    cluster.coverage.hit_if(Situation::SecondClusterStopped, cluster.world.leader().is_some());
+    cluster.coverage.hit_if(Situation::SecondClusterStopped, cluster.world.hosts.leader().is_some());
     cluster.start(&intact[..1])?;
     require_no_service(cluster, wiped)?;
     cluster.stop(intact)?;
@@ -56,8 +56,8 @@ pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
         if host == 2 && cluster.rng.chance(1, 2) {
             cluster.join(&ALL[..2], SPARE)?;
         }
-        let check = cluster.world.check_first_start(host);
-        require(check.is_ok(), || format!("{} has never run, but fails the first-start check", World::id(host)))?;
+        let check = cluster.check_first_start(host);
+        require(check.is_ok(), || format!("{} has never run, but fails the first-start check", node_id(host)))?;
         cluster.start(&[host])?;
     }
     cluster.converge(&ALL).map(drop)
@@ -102,18 +102,18 @@ pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult 
     for _ in 0..=cluster.rng.below(3) {
         cluster.stop(&[copied])?;
         cluster.start(&[copied])?;
-        require(cluster.world.is_excluded(copied), || "the peers accept an old copy".to_owned())?;
+        require(cluster.world.network.is_excluded(copied), || "the peers accept an old copy".to_owned())?;
     }
     cluster.join(&[leader, replaced], SPARE)?;
-    cluster.records(leader).met.clear();
+    cluster.world.network.handshakes_mut().forget_peers(leader);
     cluster.cut(replaced, None);
-    cluster.world.redial();
-    require(cluster.world.is_excluded(copied), || "the refusal of a current member was dropped".to_owned())?;
+    cluster.redial();
+    require(cluster.world.network.is_excluded(copied), || "the refusal of a current member was dropped".to_owned())?;
     cluster.heal();
-    cluster.change(&[leader, replaced, SPARE], &MemberChange::Remove(World::id(replaced)))?;
+    cluster.change(&[leader, replaced, SPARE], &MemberChange::Remove(node_id(replaced)))?;
     cluster.converge(&[leader, SPARE])?;
     cluster.stop(&[replaced])?;
-    cluster.world.redial();
+    cluster.redial();
     cluster.converge(&[leader, copied, SPARE])?;
     cluster.coverage.hit(Situation::CopyReadmitted);
     Ok(())

@@ -9,10 +9,9 @@ mod forged_messages;
 mod lost_directories;
 mod rollbacks;
 
-use cluster::ScriptedCluster;
-
+use self::cluster::ScriptedCluster;
+use super::context::Context;
 use super::plan::Stream;
-use super::world::World;
 use crate::check::{CheckResult, Violation};
 
 struct Script {
@@ -33,20 +32,18 @@ const SCRIPTS: [Script; 8] = [
     Script { name: "a peer sends impossible messages", founders: 3, run: forged_messages::run },
 ];
 
-impl World<'_> {
-    /// Runs the disaster script that the seed selects, if any.
-    pub(super) fn run_disaster(&mut self) -> CheckResult {
-        let mut rng = self.plan.rng(Stream::Disaster);
-        if !self.plan.has_operator || self.is_observed() || rng.chance(1, 4) {
-            return Ok(());
-        }
-        let Script { name, founders, run } = SCRIPTS[rng.below(SCRIPTS.len() as u64) as usize];
-        self.trace.line(self.now_us, || format!("on a new cluster: {name}"));
-        let mut cluster = ScriptedCluster::new(rng, founders, self.now_us);
-        std::mem::swap(&mut self.trace, &mut cluster.world.trace);
-        let result = run(&mut cluster);
-        std::mem::swap(&mut self.trace, &mut cluster.world.trace);
-        self.coverage.add(&cluster.coverage);
-        result.map_err(|found| Box::new(Violation { evidence: format!("when {name}: {}", found.evidence), ..*found }))
+/// Runs the disaster script that the seed selects, if any.
+pub(super) fn run(ctx: &mut Context<'_>) -> CheckResult {
+    let mut rng = ctx.plan.rng(Stream::Disaster);
+    if !ctx.plan.has_operator || ctx.observer.is_installed || rng.chance(1, 4) {
+        return Ok(());
     }
+    let Script { name, founders, run } = SCRIPTS[rng.below(SCRIPTS.len() as u64) as usize];
+    ctx.log(|| format!("on a new cluster: {name}"));
+    let mut cluster = ScriptedCluster::new(rng, founders, ctx.now_us());
+    ctx.trace.swap_text_sink(&mut cluster.world.ctx.trace);
+    let result = run(&mut cluster);
+    ctx.trace.swap_text_sink(&mut cluster.world.ctx.trace);
+    ctx.coverage.add(&cluster.coverage);
+    result.map_err(|found| Box::new(Violation { evidence: format!("when {name}: {}", found.evidence), ..*found }))
 }

@@ -1,11 +1,13 @@
 //! Scripts in which a follower is restored from a volume snapshot, which no handshake can detect.
 
 use super::cluster::{ALL, ScriptedCluster, require};
-use crate::check::{CheckResult, Violation};
+use crate::check::CheckResult;
+use crate::node::Node;
 use crate::raft::{Index, MessageKind};
+use crate::sim::context::Checked;
 use crate::sim::coverage::Situation;
+use crate::sim::host::node_id;
 use crate::sim::plan::{MS, SECOND};
-use crate::sim::world::World;
 
 /// The maximum time until a node has stored its commit index on disk. The stored index lags by 100
 /// ms plus a tick.
@@ -13,7 +15,7 @@ const COMMIT_RECORD_DELAY_US: u64 = 150 * MS;
 
 /// Rolls a follower back so that only the leader has the last `writes` acknowledged writes. Returns
 /// the leader, the restored follower and the lagging follower.
-fn roll_back(cluster: &mut ScriptedCluster<'_>, writes: u64) -> Result<[usize; 3], Box<Violation>> {
+fn roll_back(cluster: &mut ScriptedCluster<'_>, writes: u64) -> Checked<[usize; 3]> {
     let hosts @ [leader, restored, lagging] = cluster.form()?;
     let copy = cluster.copy_directory(restored);
     cluster.stop(&[lagging])?;
@@ -67,7 +69,7 @@ pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.wait_for("the former leader to halt", |it| (it.has_halted(former) || log(it) != intact).then_some(()))?;
     cluster.run_for(100 * MS)?;
     require(log(cluster) == intact, || {
-        format!("{} has changed the only copy of acknowledged writes", World::id(former))
+        format!("{} has changed the only copy of acknowledged writes", node_id(former))
     })?;
     cluster.coverage.hit(Situation::HaltedWithLog);
     Ok(())
@@ -82,7 +84,7 @@ pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.start(&[restored])?;
     cluster.wait_for("the quarantine", |it| it.is_quarantined(restored).then_some(()))?;
     if cluster.rng.chance(1, 3) {
-        cluster.world.hosts[restored].node_mut().map(crate::node::Node::damage_log);
+        cluster.world.hosts[restored].node_mut().map(Node::damage_log);
     }
     cluster.run_for(150 * MS)?;
     cluster.stop(&[leader])?;
@@ -96,7 +98,7 @@ pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.start(&[lagging])?;
     cluster.heal();
     cluster.run_for(SECOND)?;
-    require(cluster.world.leader().is_none(), || "a node that lacks acknowledged writes was elected".to_owned())?;
+    require(cluster.world.hosts.leader().is_none(), || "a node that lacks acknowledged writes was elected".to_owned())?;
     cluster.start(&[leader])?;
     cluster.converge(&ALL)?;
     cluster.run_for(50 * MS)?;

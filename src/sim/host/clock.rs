@@ -36,7 +36,7 @@ impl LocalClock {
         TICK_US * self.permille / 1000
     }
 
-    pub(in crate::sim) const fn set_pace(&mut self, permille: u64, virtual_us: u64) {
+    pub(in crate::sim) const fn set_tick_length(&mut self, permille: u64, virtual_us: u64) {
         *self = Self { permille, at_us: self.now_us(virtual_us), since_us: virtual_us, ..*self };
     }
 

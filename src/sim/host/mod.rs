@@ -9,39 +9,73 @@
 //! The safety checker sees each write before it sees the messages that depend on that write. A
 //! crash may occur between any two outputs.
 
-mod checks;
 mod clock;
 mod disk;
+mod lease_settings;
 mod lifecycle;
-mod report;
-mod side_records;
 mod situations;
+mod turn;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use clock::LocalClock;
-pub use report::{ProcessStatus, ReportedNode};
-use side_records::SideRecords;
-
+use self::clock::LocalClock;
+use self::disk::StoreRecords;
+use self::lease_settings::LeaseSettings;
+use super::context::Context;
 use super::coverage::Situation;
+use super::events::{Action, HostTask, SimEvent};
 use super::invariants::{Invariants, VotingPromise};
 use super::plan::{RunPlan, Stream};
-use super::settings::Settings;
-use super::world::{SimEvent, World};
-use crate::check::{CheckResult, Property, broken};
-use crate::machine::sessions::{SessionRequest, Stamp};
+use crate::machine::sessions::Stamp;
+use crate::node::driver::HaltReason;
 use crate::node::group::Group;
+use crate::node::meters::{Histograms, LogFacts, Metrics};
 use crate::node::tracer::Tracer;
-use crate::node::writer::Job;
-use crate::node::{Applier, ClientOutcome, Node, NodeInput, NodeOutput};
-use crate::raft::{
-    Configuration, Epoch, EventKind, Index, NodeId, Options, Role, Status, TICK_US, Term, Ticket, TransferError,
-};
-use crate::storage::faults::{DiskFaults, DiskRequest};
+use crate::node::{Node, NodeInput};
+use crate::raft::{Configuration, Entry, Envelope, Epoch, Index, NodeId, Options, Role, Status, Term, Ticket, VERSION};
+use crate::storage::Snapshots;
+use crate::storage::Storage;
+use crate::storage::faults::DiskFaults;
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
-use crate::storage::{Snapshots, Storage};
+
+/// Returns the id of the node that runs on the host with this index.
+pub(super) const fn node_id(host: usize) -> NodeId {
+    NodeId(host as u64 + 1)
+}
+
+/// Returns the index of the host on which a node runs.
+pub(super) const fn host_index(node: NodeId) -> usize {
+    node.0 as usize - 1
+}
+
+/// The status and metrics of a running node, as reported to the driver.
+#[derive(Clone, Debug)]
+pub struct DrivenReport {
+    pub status: Status,
+    pub metrics: Metrics,
+    pub facts: LogFacts,
+    pub tail: Vec<Entry>,
+    pub(crate) histograms: Histograms,
+    /// The number of clients that are waiting for an outcome.
+    pub waiting: usize,
+    pub present_version: u16,
+    /// The store's notes about what it found on disk when the node started.
+    pub notes: Arc<[String]>,
+    /// The reason why the node cannot continue, if it has stopped itself.
+    pub ended: Option<(String, HaltReason)>,
+}
+
+/// A crash that will occur between two outputs of a node.
+#[derive(Clone, Copy)]
+pub(super) struct PlannedCrash {
+    /// The number of outputs that are still executed before the crash.
+    pub(super) outputs_left: u64,
+    /// Whether the host loses power, so that unsynced writes may be lost.
+    pub(super) power: bool,
+    pub(super) down_us: u64,
+}
 
 /// The state of a node from one start until the next crash or halt.
 struct Incarnation {
@@ -53,16 +87,15 @@ struct Incarnation {
     queue: Group,
     /// The group of writes that is being synced.
     storing: Group,
-    records: SideRecords,
+    records: StoreRecords,
     /// The time since which a write has been waiting for the disk.
     unsynced_since_us: Option<u64>,
-    /// Whether the disk has stopped completing requests.
-    stalled: bool,
     /// Inputs that the node has not yet processed.
     inbox: Vec<NodeInput>,
     tick_due: bool,
     turn_scheduled: bool,
     paused: bool,
+    /// The number of the client operation behind each unanswered ticket (request id).
     tickets: BTreeMap<Ticket, u64>,
     /// The session commands that the node has not yet answered.
     stamps: BTreeMap<Ticket, Stamp>,
@@ -95,9 +128,8 @@ impl Incarnation {
             storage,
             queue: Group::default(),
             storing: Group::default(),
-            records: SideRecords::default(),
+            records: StoreRecords::default(),
             unsynced_since_us: None,
-            stalled: false,
             inbox: Vec::new(),
             tick_due: false,
             turn_scheduled: false,
@@ -122,44 +154,47 @@ impl Incarnation {
 
 /// A simulated machine with a disk, a clock and at most one running node.
 pub(super) struct Host {
-    pub(super) id: NodeId,
+    id: NodeId,
     /// A counter that increases with every start and every stop of the node.
-    pub(super) incarnation: u64,
+    incarnation: u64,
     running: Option<Incarnation>,
     pub(super) disk: MemoryDisk,
-    pub(super) disk_faults: DiskFaults,
+    disk_faults: DiskFaults,
     pub(super) options: Options,
-    pub(super) settings: Settings,
+    settings: LeaseSettings,
     /// The promise not to vote for another node that this node gave its leader before restarting.
     promise: Option<VotingPromise>,
     /// The maximum duration of a batch of state machine work, in microseconds. Zero makes the work
     /// instantaneous.
-    pub(super) work_us: u64,
+    work_us: u64,
     seed: u64,
     pub(super) clock: LocalClock,
     last_ticket: u64,
-    /// A planned crash: the number of outputs until it occurs, whether the host loses power, and
-    /// the downtime in microseconds.
-    pub(super) crash_after: Option<(u64, bool, u64)>,
+    planned_crash: Option<PlannedCrash>,
     /// The target of the node's current leadership transfer.
     transfer_target: Option<NodeId>,
     /// Whether the node can never run again.
-    pub(super) dead: bool,
+    is_permanently_down: bool,
     /// Whether the stored term and vote are lost, so that the next start will fail.
-    pub(super) fence_lost: bool,
+    has_lost_vote: bool,
     /// Whether the disk was damaged and the log has not yet been repaired.
-    pub(super) damaged: bool,
+    damaged: bool,
     /// Whether the snapshots were corrupted since the last start. Repairing the log does not repair
     /// them.
-    pub(super) has_rotten_snapshots: bool,
+    has_corrupt_snapshots: bool,
     /// Whether an unsynced write has ever survived a crash of this host.
-    pub(super) has_unsynced_survivors: bool,
+    has_unsynced_survivors: bool,
+    /// Whether the data directory was replaced by an older or empty one, so peers refuse the node.
+    is_replaced: bool,
+    /// Whether the safety checker models this node. The checker cannot model a node after an
+    /// operator has broken Raft's assumptions.
+    is_checked: bool,
     /// The store's notes about what it found when it was last opened.
     notes: Arc<[String]>,
 }
 
 impl Host {
-    pub(super) fn new(id: NodeId, plan: &RunPlan) -> Self {
+    fn new(id: NodeId, plan: &RunPlan) -> Self {
         let mut rng = plan.rng(Stream::Disk).fork(id.0);
         let mut disk_faults = DiskFaults::new(rng.next_u64());
         disk_faults.set_rules(plan.disk.clone());
@@ -170,19 +205,21 @@ impl Host {
             disk: MemoryDisk::new(),
             disk_faults,
             options: plan.options_of(id),
-            settings: Settings::default(),
+            settings: LeaseSettings::default(),
             promise: None,
             work_us: plan.apply_us,
             seed: plan.rng(Stream::Nodes).fork(id.0).next_u64(),
-            clock: LocalClock::new(plan.clock_permille(id.0 as usize - 1)),
+            clock: LocalClock::new(plan.clock_permille(host_index(id))),
             last_ticket: 0,
-            crash_after: None,
+            planned_crash: None,
             transfer_target: None,
-            dead: false,
-            fence_lost: false,
+            is_permanently_down: false,
+            has_lost_vote: false,
             damaged: false,
-            has_rotten_snapshots: false,
+            has_corrupt_snapshots: false,
             has_unsynced_survivors: false,
+            is_replaced: false,
+            is_checked: true,
             notes: Arc::default(),
         }
     }
@@ -197,7 +234,7 @@ impl Host {
     }
 
     /// Returns whether the node is running and not installing a snapshot.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_up_and_not_installing(&self) -> bool {
         self.running.as_ref().is_some_and(|incarnation| !incarnation.installing)
     }
 
@@ -267,208 +304,189 @@ impl Host {
             incarnation.paused = paused;
         }
     }
+
+    pub(super) const fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
+    pub(super) const fn is_permanently_down(&self) -> bool {
+        self.is_permanently_down
+    }
+
+    /// Returns whether any future attempt to start the node will fail.
+    pub(super) const fn cannot_restart(&self) -> bool {
+        self.is_permanently_down || self.has_lost_vote
+    }
+
+    /// Returns whether the data directory was replaced, which makes the node unusable.
+    pub(super) const fn is_replaced(&self) -> bool {
+        self.is_replaced
+    }
+
+    /// Returns whether a node is unreliable: it is permanently down, or its disk may have lost data
+    /// that it acknowledged.
+    pub(super) fn is_unreliable(&self, ctx: &Context<'_>) -> bool {
+        self.is_permanently_down || self.damaged || self.is_replaced() || ctx.checker.is_quarantined(self.id)
+    }
+
+    /// Returns whether the safety checker currently verifies this node's outputs.
+    pub(super) fn is_modeled(&self, ctx: &Context<'_>) -> bool {
+        self.is_checked && !ctx.is_memory_corrupted()
+    }
+
+    /// Stops passing this node's activity to the safety checker.
+    pub(super) const fn disable_checker(&mut self) {
+        self.is_checked = false;
+    }
+
+    /// Returns whether every known peer has the same lease settings as this node.
+    pub(super) fn lease_settings_agree(&self) -> bool {
+        self.settings.agree()
+    }
+
+    /// Sets the maximum duration of a batch of state machine work.
+    pub(super) const fn set_work_us(&mut self, work_us: u64) {
+        self.work_us = work_us;
+    }
+
+    /// Ends any clock fault.
+    pub(super) fn heal_clock(&mut self, ctx: &Context<'_>) {
+        self.clock.set_tick_length(ctx.plan.clock_permille(self.index()), ctx.now_us());
+    }
+
+    /// Returns an action that sends this node a request with a new ticket (request id).
+    pub(super) fn request(&mut self, build: impl FnOnce(Ticket) -> NodeInput) -> Action {
+        let input = build(self.new_ticket());
+        self.input(input)
+    }
+
+    const fn input(&self, input: NodeInput) -> Action {
+        Action::Input { host: self.index(), input }
+    }
+
+    const fn index(&self) -> usize {
+        host_index(self.id)
+    }
+
+    fn schedule(&self, ctx: &mut Context<'_>, wait_us: u64, task: HostTask) {
+        ctx.schedule(wait_us, SimEvent::Host { host: self.index(), incarnation: self.incarnation, task });
+    }
+
+    pub(super) fn schedule_tick(&self, ctx: &mut Context<'_>) {
+        self.schedule(ctx, self.clock.tick_us(), HostTask::Tick);
+    }
+
+    /// Returns the node's status and metrics, or `None` if the node is not running.
+    pub(super) fn status_and_metrics(&mut self, now_us: u64) -> Option<(Status, Metrics)> {
+        let clock_us = self.clock.now_us(now_us);
+        let incarnation = self.running.as_mut()?;
+        let node = &mut incarnation.node;
+        let status = node.status();
+        let unsynced_us = incarnation.unsynced_since_us.map(|since_us| now_us.saturating_sub(since_us));
+        let metrics = Metrics { unsynced_us, ..node.meters().metrics(clock_us, &status) };
+        Some((status, metrics))
+    }
+
+    /// Returns the node's report for an external driver, or `None` if the node is not running.
+    pub(super) fn driven_report(&mut self, now_us: u64) -> Option<DrivenReport> {
+        let (status, metrics) = self.status_and_metrics(now_us)?;
+        let node = &mut self.running.as_mut()?.node;
+        Some(DrivenReport {
+            metrics,
+            facts: node.log_facts(&status),
+            tail: node.tail(status.last.index),
+            histograms: node.meters().histograms(),
+            waiting: node.waiting(),
+            present_version: node.present_version(),
+            notes: Arc::clone(&self.notes),
+            ended: node.ended(),
+            status,
+        })
+    }
 }
 
-// Passing inputs to nodes and executing their outputs.
-impl World<'_> {
-    /// Passes an input to a node. The input is queued if the node is paused or the plan batches
-    /// inputs, and is processed immediately otherwise.
-    pub(super) fn send_input(&mut self, host: usize, input: NodeInput) -> CheckResult {
-        let batch_us = self.plan.batch_us;
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        if !incarnation.paused && batch_us == 0 {
-            return self.turn(host, std::iter::once(input));
-        }
-        match input {
-            // Missed ticks are merged into one, rather than delivered in a burst.
-            NodeInput::Tick => incarnation.tick_due = true,
-            input => incarnation.inbox.push(input),
-        }
-        if !incarnation.paused && !incarnation.turn_scheduled {
-            incarnation.turn_scheduled = true;
-            let wait_us = self.timing.below(batch_us);
-            let incarnation = self.hosts[host].incarnation;
-            self.schedule(wait_us, SimEvent::Turn { host, incarnation });
-        }
-        Ok(())
+/// All hosts of a run, in order of their node ids.
+pub(super) struct Hosts {
+    hosts: Vec<Host>,
+    /// Whether a leader has crashed since the last election.
+    leader_crashed: bool,
+}
+
+impl Deref for Hosts {
+    type Target = [Host];
+
+    fn deref(&self) -> &[Host] {
+        &self.hosts
+    }
+}
+
+impl DerefMut for Hosts {
+    fn deref_mut(&mut self) -> &mut [Host] {
+        &mut self.hosts
+    }
+}
+
+impl Hosts {
+    pub(super) fn new(plan: &RunPlan) -> Self {
+        Self { hosts: (1..=plan.all_nodes()).map(|id| Host::new(NodeId(id), plan)).collect(), leader_crashed: false }
     }
 
-    /// Makes a node process all its queued inputs as one batch.
-    pub(super) fn run_batched_turn(&mut self, host: usize) -> CheckResult {
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        incarnation.turn_scheduled = false;
-        if incarnation.paused {
-            return Ok(());
-        }
-        let mut inputs = std::mem::take(&mut incarnation.inbox);
-        if std::mem::take(&mut incarnation.tick_due) {
-            inputs.push(NodeInput::Tick);
-        }
-        self.coverage.hit_if(Situation::ManyInputsInATurn, inputs.len() > 3);
-        self.turn(host, inputs)
+    /// Returns the host of the running leader with the highest term.
+    pub(super) fn leader(&self) -> Option<usize> {
+        let leading = self.hosts.iter().enumerate().filter_map(|(index, host)| Some((host.leader_term()?, index)));
+        leading.max().map(|(_, index)| index)
     }
 
-    fn turn(&mut self, host: usize, inputs: impl IntoIterator<Item = NodeInput>) -> CheckResult {
-        let led_before = self.hosts[host].role() == Some(Role::Leader);
-        self.record_turn(host);
-        let mut outputs = self.take_outputs();
-        self.run_node(host, inputs, &mut outputs)?;
-        self.check_turn(host, led_before, &outputs).inspect_err(|_| self.record_last_answers(host, &outputs))?;
-        if outputs.is_empty() {
-            self.keep_outputs(outputs);
-            return self.start_writing(host);
-        }
-        self.carry_out_all(host, &mut outputs)?;
-        self.keep_outputs(outputs);
-        self.end_if_removed(host)?;
-        self.start_writing(host)
+    /// Returns the nodes that are permanently down or may have lost acknowledged data.
+    pub(super) fn unreliable(&self, ctx: &Context<'_>) -> Vec<NodeId> {
+        (0..self.hosts.len()).filter(|host| self.hosts[*host].is_unreliable(ctx)).map(node_id).collect()
     }
 
-    /// Completes a batch of background state machine work, and returns the machine to its node.
-    pub(super) fn finish_work(&mut self, host: usize, mut machine: Box<Applier>) -> CheckResult {
-        let mut is_first = true;
-        let timing = &mut self.timing;
-        machine.work(&mut || std::mem::take(&mut is_first) || timing.chance(2, 3));
-        self.send_input(host, NodeInput::Worked(machine))
+    /// Returns whether this host's disk can be damaged without exceeding the number of damaged
+    /// disks that the cluster tolerates.
+    pub(super) fn may_damage(&self, ctx: &Context<'_>, host: usize) -> bool {
+        let mut unreliable = self.unreliable(ctx);
+        unreliable.push(node_id(host));
+        ctx.plan.beyond_model || can_spare(ctx, &unreliable)
     }
 
-    /// Runs the node on one batch of inputs and writes its trace. A panic is reported as a
-    /// violation.
-    fn run_node(
-        &mut self,
-        host: usize,
-        inputs: impl IntoIterator<Item = NodeInput>,
-        outputs: &mut Vec<NodeOutput>,
-    ) -> CheckResult {
-        let now_us = self.now_us;
-        let clock_us = self.hosts[host].clock.now_us(self.now_us);
-        let crash_after = self.hosts[host].crash_after.map(|(outputs_left, ..)| outputs_left);
-        let is_slow = self.hosts[host].work_us > 0;
-        let uptime_us = self.hosts[host].clock.uptime_us(now_us);
-        let timeout_us = self.plan.client_timeout_ticks * TICK_US;
-        let is_excluded = self.is_excluded(host);
-        let timing = &mut self.timing;
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        let Incarnation { node, tracer, invariants, stamps, .. } = incarnation;
-        node.set_excluded(is_excluded);
-        let inputs = inputs.into_iter().inspect(|input| {
-            invariants.input(uptime_us, timeout_us, input);
-            if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
-                stamps.insert(*ticket, *stamp);
-            }
-            if let Some(tracer) = tracer.as_mut() {
-                tracer.inputs(now_us, std::slice::from_ref(input));
-            }
-        });
-        let result = catch_unwind(AssertUnwindSafe(|| {
-            let has_time = &mut || !is_slow || timing.chance(2, 3);
-            node.turn_within(clock_us, inputs, has_time, &mut |output| outputs.push(output));
-        }));
-        if let Err(panic) = result {
-            let message = panic.downcast_ref::<String>().map(String::as_str);
-            let message =
-                message.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
-            return broken(Property::Assertion, || format!("{}: {message}", Self::id(host)));
-        }
-        incarnation.queue_records(uptime_us);
-        if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
-            // Do not trace the outputs after a planned crash, because they are never carried out.
-            let surviving = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
-            tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..surviving).unwrap_or_default());
-        }
-        Ok(())
+    /// Returns whether the reliable nodes are a majority of every configuration that may take
+    /// effect.
+    pub(super) fn has_reliable_majority(&self, ctx: &Context<'_>) -> bool {
+        can_spare(ctx, &self.unreliable(ctx))
     }
 
-    /// Executes a node's outputs in order, stopping early if a planned crash occurs.
-    fn carry_out_all(&mut self, host: usize, outputs: &mut Vec<NodeOutput>) -> CheckResult {
-        let incarnation = self.hosts[host].incarnation;
-        for (position, output) in outputs.drain(..).enumerate() {
-            if let Some((outputs_left, power, down_us)) = &mut self.hosts[host].crash_after {
-                if let Some(left) = outputs_left.checked_sub(1) {
-                    *outputs_left = left;
-                } else {
-                    let power = *power;
-                    let down_us = *down_us;
-                    self.coverage.hit_if(Situation::CrashBetweenOutputs, position > 0);
-                    let down_us = (!self.is_driven()).then_some(down_us);
-                    self.crash_for(host, power, down_us)?;
-                    self.report_mid_turn_crash(host);
-                    return Ok(());
-                }
-            }
-            self.carry_out(host, output)?;
-            if self.hosts[host].incarnation != incarnation {
-                break;
-            }
-        }
-        Ok(())
+    /// Returns whether the cluster started with an older log version.
+    pub(super) fn has_upgrades(&self) -> bool {
+        self.hosts.first().is_some_and(|host| host.options.log_version < VERSION)
     }
 
-    fn carry_out(&mut self, host: usize, output: NodeOutput) -> CheckResult {
-        let incarnation_number = self.hosts[host].incarnation;
-        let Some(output) = self.route_to_driver(host, output)? else { return Ok(()) };
-        if let NodeOutput::Answer(ticket, outcome) = &output {
-            self.check_operation_answer(host, *ticket, outcome)?;
+    /// Exchanges the supported format versions among all running nodes after one has started.
+    pub(super) fn exchange_versions(&self, ctx: &mut Context<'_>, host: usize) -> Vec<Action> {
+        if !self.has_upgrades() {
+            return Vec::new();
         }
-        let Some(incarnation) = &mut self.hosts[host].running else { return Ok(()) };
-        match output {
-            NodeOutput::Send(envelope) => self.send(envelope),
-            NodeOutput::Persist(persist) => {
-                incarnation.unsynced_since_us.get_or_insert(self.now_us);
-                incarnation.queue.add(Job::Persist(Box::new(persist)));
-            }
-            NodeOutput::TakeSnapshot { request, digest, frozen } => {
-                incarnation.taking_snapshot = true;
-                self.coverage.hit_if(Situation::SnapshotOfJoint, request.configuration.is_joint());
-                let fate = self.hosts[host].disk_faults.decide(DiskRequest::SnapshotWrite { bytes: 512 });
-                // On a stalled disk, use a fixed delay, because nothing waits for this write.
-                let wait_us = fate.delay_us.unwrap_or(500_000) + self.timing.below(self.plan.snapshot_us);
-                let result = fate.result;
-                let done =
-                    SimEvent::SnapshotDone { host, incarnation: incarnation_number, request, digest, frozen, result };
-                self.schedule(wait_us, done);
-            }
-            NodeOutput::Work(machine) => {
-                self.coverage.hit(Situation::MachineWorks);
-                let wait_us = 1 + self.timing.below(self.hosts[host].work_us.max(1));
-                self.schedule(wait_us, SimEvent::Work { host, incarnation: incarnation_number, machine });
-            }
-            // The safety checker has already verified the frozen state.
-            NodeOutput::Frozen(..) => {}
-            NodeOutput::Restore(meta) => {
-                incarnation.installing = true;
-                let wait_us = self.timing.below(self.plan.snapshot_us);
-                self.schedule(wait_us, SimEvent::Restore { host, incarnation: incarnation_number, meta });
-            }
-            NodeOutput::ReadChunk(request) => {
-                let wait_us = self.timing.below(3_000);
-                self.schedule(wait_us, SimEvent::Chunk { host, incarnation: incarnation_number, request });
-            }
-            NodeOutput::Answer(ticket, outcome) => {
-                let unknown = matches!(outcome, ClientOutcome::Unknown { .. });
-                self.interventions.answered(host, ticket, matches!(outcome, ClientOutcome::Applied { .. }));
-                self.coverage.hit_if(Situation::SnapshotCoversWaiting, incarnation.restoring && unknown);
-                if let Some(operation) = incarnation.tickets.remove(&ticket) {
-                    self.answer(operation, host, outcome);
-                }
-            }
-            NodeOutput::Transferred(ticket, outcome) => {
-                self.interventions.answered(host, ticket, outcome.is_ok());
-                self.coverage.hit(match outcome {
-                    Ok(_) => Situation::TransferDone,
-                    Err(TransferError::TookTooLong(_)) => Situation::TransferFailed,
-                    Err(_) => Situation::TransferRefused,
-                });
-                self.operations.was_transfer_target_behind = matches!(outcome, Err(TransferError::Behind(_)));
-            }
-            NodeOutput::Event(event) => {
-                self.trace.add_to_fingerprint([event.term.0]);
-                if event.kind == EventKind::QuarantineLeft {
-                    incarnation.queue.add(Job::EndQuarantine);
-                }
-            }
-            NodeOutput::Applied { index, .. } => self.trace.add_to_fingerprint([index.0]),
-        }
-        Ok(())
+        ctx.checker.set_log_version(node_id(host), self.hosts[host].options.reads);
+        let up: Vec<usize> = (0..self.hosts.len()).filter(|host| self.hosts[*host].is_up()).collect();
+        let versions: BTreeMap<_, _> =
+            up.iter().map(|host| (node_id(*host), self.hosts[*host].options.reads)).collect();
+        up.into_iter().map(|host| Action::Input { host, input: NodeInput::Versions(versions.clone()) }).collect()
     }
+
+    /// Updates the coverage counters for a delivered message. Also tells the receiver the sender's
+    /// lease settings, as a real handshake would.
+    pub(super) fn record_arrival(&mut self, ctx: &mut Context<'_>, envelope: &Envelope, receiver_incarnation: u64) {
+        let promised_ticks = self.hosts[host_index(envelope.from)].settings.current_ticks();
+        let receiver = &mut self.hosts[host_index(envelope.to)];
+        if ctx.plan.options.leases {
+            receiver.settings.record_peer(envelope.from, promised_ticks);
+        }
+        ctx.coverage.hit_if(Situation::MessageToNewIncarnation, receiver.incarnation != receiver_incarnation);
+        receiver.count_arrival(ctx, &envelope.message);
+    }
+}
+
+/// Returns whether every configuration that may take effect has a majority without `nodes`.
+fn can_spare(ctx: &Context<'_>, nodes: &[NodeId]) -> bool {
+    ctx.checker.possible_members().all(|configuration| configuration.is_majority(|voter| !nodes.contains(&voter)))
 }

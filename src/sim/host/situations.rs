@@ -1,18 +1,19 @@
 //! Updates the coverage counters from a node's events and messages.
 
-use super::super::coverage::Situation;
-use super::super::world::World;
+use super::{Host, Hosts, node_id};
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
-use crate::raft::{Configuration, Event, EventKind, Message, NodeId, Role};
-use crate::transport::faults::LinkRule;
+use crate::raft::{Cause, Configuration, Event, EventKind, Message, MessageKind, NodeId, Role};
+use crate::sim::context::Context;
+use crate::sim::coverage::Situation;
+use crate::transport::faults::{LinkRule, Rules};
 
-impl World<'_> {
-    pub(super) fn count_event(&mut self, host: usize, event: &Event) {
-        self.count_rare_event(host, event);
+impl Hosts {
+    pub(super) fn count_event(&mut self, ctx: &mut Context<'_>, links: &Rules, host: usize, event: &Event) {
+        self.hosts[host].count_rare_event(ctx, event);
         let Some(incarnation) = &self.hosts[host].running else { return };
         let situation = match &event.kind {
             EventKind::BecameLeader => {
-                self.count_election(host);
+                self.count_election(ctx, host);
                 Situation::LeaderElected
             }
             EventKind::BecameCandidate => {
@@ -38,7 +39,9 @@ impl World<'_> {
             EventKind::TransferStarted { to } => return self.hosts[host].transfer_target = Some(*to),
             EventKind::TransferFailed { .. } => return self.hosts[host].transfer_target = None,
             EventKind::Removed { .. } => Situation::RemovedLearned,
-            EventKind::MembersChanged { configuration } => return self.count_membership_change(host, configuration),
+            EventKind::MembersChanged { configuration } => {
+                return self.hosts[host].count_membership_change(ctx, links, configuration);
+            }
             EventKind::SteppedDown { why } => stepped_down(*why),
             EventKind::Truncated { .. } => Situation::ConflictTruncated,
             EventKind::PeerRejected { .. } => Situation::PeerRejected,
@@ -56,97 +59,98 @@ impl World<'_> {
             EventKind::Ignored { why: IgnoreReason::NotReady, .. } => Situation::TransferNotReady,
             EventKind::Committed { index } => {
                 let leads = incarnation.role == Role::Leader;
-                let first = self.checker.frontier().next();
+                let first = ctx.checker.frontier().next();
                 let earlier = *index > first
-                    && self.checker.term_in_log(Self::id(host), first).is_some_and(|term| term < event.term);
-                self.coverage.hit_if(Situation::CommitBeforeOwnSync, leads && *index > incarnation.durable);
-                self.coverage.hit_if(Situation::CommitOfEarlierTerm, leads && earlier);
+                    && ctx.checker.term_in_log(node_id(host), first).is_some_and(|term| term < event.term);
+                ctx.coverage.hit_if(Situation::CommitBeforeOwnSync, leads && *index > incarnation.durable);
+                ctx.coverage.hit_if(Situation::CommitOfEarlierTerm, leads && earlier);
                 return;
             }
             EventKind::BecameFollower { .. } => {
-                let taught = matches!(
-                    event.cause,
-                    crate::raft::Cause::Message { kind: crate::raft::MessageKind::PreVoteReply, .. }
-                );
-                self.coverage.hit_if(Situation::PreVoteTeachesTerm, taught);
+                let is_from_pre_vote = matches!(event.cause, Cause::Message { kind: MessageKind::PreVoteReply, .. });
+                ctx.coverage.hit_if(Situation::PreVoteTeachesTerm, is_from_pre_vote);
                 return;
             }
             _ => return,
         };
-        self.coverage.hit(situation);
+        ctx.coverage.hit(situation);
     }
 
-    fn count_rare_event(&mut self, host: usize, event: &Event) {
+    /// Updates the coverage counters when a node is elected.
+    fn count_election(&mut self, ctx: &mut Context<'_>, host: usize) {
+        if std::mem::take(&mut self.leader_crashed) {
+            ctx.coverage.hit(Situation::LeaderAfterCrash);
+        }
+        self.hosts[host].transfer_target = None;
         let Some(incarnation) = &self.hosts[host].running else { return };
-        let has_passed = self.checker.committed_term(self.checker.frontier()) > Some(event.term);
+        let members = incarnation.members.index();
+        ctx.coverage.hit_if(Situation::JointAtElection, incarnation.members.is_joint());
+        ctx.coverage
+            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= ctx.checker.frontier());
+    }
+}
+
+impl Host {
+    fn count_rare_event(&self, ctx: &mut Context<'_>, event: &Event) {
+        let Some(incarnation) = &self.running else { return };
+        let is_outdated_term = ctx.checker.committed_term(ctx.checker.frontier()) > Some(event.term);
         let situation = match event.kind {
-            EventKind::BecameLeader if has_passed => Situation::LateWinner,
-            EventKind::Committed { .. } if has_passed && incarnation.role == Role::Leader => Situation::LateCommit,
-            EventKind::Truncated { .. } if has_passed => Situation::TruncatedForPastLeader,
+            EventKind::BecameLeader if is_outdated_term => Situation::LateWinner,
+            EventKind::Committed { .. } if is_outdated_term && incarnation.role == Role::Leader => {
+                Situation::LateCommit
+            }
+            EventKind::Truncated { .. } if is_outdated_term => Situation::TruncatedForPastLeader,
             EventKind::SteppedDown { why: StepDownReason::LeaderExists }
-                if self.hosts[host].disk.durable().0.current_term < event.term =>
+                if self.disk.durable().0.current_term < event.term =>
             {
                 Situation::VoteRequestOvertaken
             }
             EventKind::Compacted { first }
-                if incarnation.node.status().snapshot.0 >= first.0 + self.hosts[host].options.keep_entries =>
+                if incarnation.node.status().snapshot.0 >= first.0 + self.options.keep_entries =>
             {
                 Situation::KeptForFollower
             }
             _ => return,
         };
-        self.coverage.hit(situation);
+        ctx.coverage.hit(situation);
     }
 
-    /// Updates the coverage counters when a node is elected.
-    fn count_election(&mut self, host: usize) {
-        if std::mem::take(&mut self.leader_crashed) {
-            self.coverage.hit(Situation::LeaderAfterCrash);
-        }
-        self.hosts[host].transfer_target = None;
-        let Some(incarnation) = &self.hosts[host].running else { return };
-        let members = incarnation.members.index();
-        self.coverage.hit_if(Situation::JointAtElection, incarnation.members.is_joint());
-        self.coverage
-            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= self.checker.frontier());
-    }
-
-    fn count_membership_change(&mut self, host: usize, current: &Configuration) {
-        let Some(incarnation) = &mut self.hosts[host].running else { return };
+    fn count_membership_change(&mut self, ctx: &mut Context<'_>, links: &Rules, current: &Configuration) {
+        let Some(incarnation) = &mut self.running else { return };
         let before = std::mem::replace(&mut incarnation.members, current.clone());
         let is_newer = current.index() > before.index();
-        self.coverage.hit_if(Situation::VersionRaised, current.log_version() > before.log_version());
-        self.coverage.hit_if(Situation::JointLeft, is_newer && before.is_joint() && !current.is_joint());
-        self.coverage.hit_if(Situation::ConfigurationReverted, !is_newer);
+        ctx.coverage.hit_if(Situation::VersionRaised, current.log_version() > before.log_version());
+        ctx.coverage.hit_if(Situation::JointLeft, is_newer && before.is_joint() && !current.is_joint());
+        ctx.coverage.hit_if(Situation::ConfigurationReverted, !is_newer);
         let is_promoted = |voter: &NodeId| before.learners().contains(voter);
         let promotes = is_newer && current.voters().iter().any(is_promoted);
-        self.coverage.hit_if(Situation::LearnerPromoted, promotes);
-        let has_cut = self.net.rules().list().any(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None }));
-        self.coverage.hit_if(Situation::PromotedInPartition, promotes && has_cut);
+        ctx.coverage.hit_if(Situation::LearnerPromoted, promotes);
+        let has_cut = links.list().any(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None }));
+        ctx.coverage.hit_if(Situation::PromotedInPartition, promotes && has_cut);
     }
 
     /// Updates the coverage counters when a message arrives.
-    pub(in crate::sim) fn count_arrival(&mut self, host: usize, message: &Message) {
-        let Some(incarnation) = &self.hosts[host].running else { return };
+    pub(super) fn count_arrival(&self, ctx: &mut Context<'_>, message: &Message) {
+        let Some(incarnation) = &self.running else { return };
         match message {
             Message::AppendEntries(append) if !append.entries.is_empty() => {
-                self.coverage.hit_if(Situation::AppendWhileInstalling, incarnation.installing);
+                ctx.coverage.hit_if(Situation::AppendWhileInstalling, incarnation.installing);
             }
             Message::ReadIndexReply { ticket, your_epoch, .. } => {
-                let former = *your_epoch != incarnation.epoch;
-                self.coverage
-                    .hit_if(Situation::AnswerToFormerIncarnation, former && incarnation.tickets.contains_key(ticket));
+                let is_stale = *your_epoch != incarnation.epoch;
+                ctx.coverage
+                    .hit_if(Situation::AnswerToFormerIncarnation, is_stale && incarnation.tickets.contains_key(ticket));
             }
             Message::InstallSnapshot(piece) => {
-                self.coverage.hit_if(Situation::SnapshotOfCommitted, piece.meta.last.index <= incarnation.commit);
+                ctx.coverage.hit_if(Situation::SnapshotOfCommitted, piece.meta.last.index <= incarnation.commit);
             }
             _ => {}
         }
     }
 }
 
-const fn stepped_down(why: StepDownReason) -> Situation {
-    match why {
+const fn stepped_down(reason: StepDownReason) -> Situation {
+    match reason {
         StepDownReason::HigherTerm => Situation::StepDownHigherTerm,
         StepDownReason::LostQuorum => Situation::StepDownLostQuorum,
         StepDownReason::DiskStalled => Situation::StepDownDiskStalled,

@@ -26,7 +26,7 @@ struct Roles {
 }
 
 impl Roles {
-    fn of(members: &Configuration) -> Self {
+    fn new(members: &Configuration) -> Self {
         Self {
             voters: members.voters().iter().copied().collect(),
             learners: members.learners().iter().copied().collect(),
@@ -194,8 +194,8 @@ impl Changes {
         next: &Configuration,
     ) -> CheckResult {
         let describe = |reason: &str| format!("appends `{next}` after `{before}`, but {reason}");
-        let old = Roles::of(before);
-        let new = Roles::of(next);
+        let old = Roles::new(before);
+        let new = Roles::new(next);
         step.require(RULE, next.log_version() >= before.log_version(), || describe("the log version falls"))?;
         if old == new {
             let is_needed = before.is_joint() || next.log_version() > before.log_version();
@@ -255,7 +255,10 @@ impl Changes {
         self.transfer = started.pop();
         let is_frozen = earlier.is_some() && earlier.map(|it| it.ticket) == self.transfer.map(|it| it.ticket);
         let is_leaving = step.leads_throughout() && !step.before.configuration.is_voter(step.after.id);
-        let appends = |output: &NodeOutput| matches!(output, NodeOutput::Persist(write) if write.entries.iter().any(|entry| entry.kind.is_from_client()));
+        let appends = |output: &NodeOutput| match output {
+            NodeOutput::Persist(write) => write.entries.iter().any(|entry| entry.kind.is_from_client()),
+            _ => false,
+        };
         let must_not_append = step.leads_throughout() && (is_frozen || is_leaving);
         step.require(Property::Protocol, !(must_not_append && step.outputs.iter().any(appends)), || {
             "appends a command while it hands over its leadership".to_owned()
@@ -274,7 +277,7 @@ fn check_waiting(step: &Step<'_>, leading: Option<&LeaderTerm>, change: &Change)
         return step.require(RULE, false, || format!("does not lead, but has not answered {:?}", change.changes));
     };
     let max_ticks = step.facts.options.longest_election_timeout_ticks() + 3 * ROUNDING_TICKS;
-    let after = Roles::of(&step.after.configuration).after(&change.changes);
+    let after = Roles::new(&step.after.configuration).after(&change.changes);
     let promoted = after.iter().flat_map(|after| &after.voters).filter(|it| !step.after.configuration.is_voter(**it));
     let silent = promoted
         .copied()

@@ -20,6 +20,7 @@ pub(super) struct Follower {
     /// its current inputs.
     pub(super) counted: Index,
     pub(super) is_quarantined: bool,
+    /// Whether the follower has reported that its state machine differs from the leader's.
     pub(super) disputes: bool,
     /// The newest heartbeat round that the follower has answered. `round_sent_us` is the leader's
     /// clock when it sent that round.

@@ -37,14 +37,18 @@ impl Sending {
     pub(super) fn check(&mut self, step: &Step<'_>) -> CheckResult {
         let leaves = step.events().any(|event| event.kind == EventKind::QuarantineLeft);
         self.quarantined_since_start &= !leaves;
-        // A completed write may release replies that were created before the quarantine began.
+        // A completed write may release replies that were created before the node learned that
+        // its log may have lost entries.
         let is_quarantined =
             self.quarantined_since_start || (step.before.quarantined && !leaves && !step.facts.inputs.has_persisted);
         if let Some(event) = step.events().filter(|it| matches!(it.kind, EventKind::StateDisputed { .. })).last() {
             self.disputed_in = event.term;
         }
         for sent in step.sent() {
-            let disputes = matches!(&sent.message, Message::AppendEntriesReply(it) if matches!(it.outcome, AppendOutcome::Disputed { .. }));
+            let disputes = match &sent.message {
+                Message::AppendEntriesReply(reply) => matches!(reply.outcome, AppendOutcome::Disputed { .. }),
+                _ => false,
+            };
             step.require(Property::Protocol, !disputes || self.disputed_in >= sent.term, || {
                 format!("sends `{sent}`, but has found no difference from this leader's state")
             })?;

@@ -61,8 +61,8 @@ const fn is_caused_by(event: &Event, wanted: MessageKind) -> bool {
 impl Voting {
     pub(super) fn new(status: &Status, promise: Option<VotingPromise>) -> Self {
         Self {
-            // Replies wait until the term is durable, so a node without a term has promised
-            // nothing.
+            // A node sends no reply until its term is durable. So a node that restarts in term 0
+            // has never replied to a leader, and has made no promise not to vote.
             promise: promise.filter(|_| status.hard_state.current_term > Term::ZERO),
             timer_from_us: 0,
             leader_seen_us: 0,
@@ -167,8 +167,8 @@ impl Voting {
         }
     }
 
-    /// Returns the leader, if any, that this node still supports and for which it must refuse to
-    /// vote for `candidate`.
+    /// Returns the leader that this node has promised to support, if that promise forbids a vote
+    /// for `candidate`.
     fn protected_leader(&self, step: &Step<'_>, candidate: NodeId) -> Option<NodeId> {
         let leads = step.before.role == Role::Leader && step.only_message().is_some();
         if leads && step.facts.options.check_quorum {

@@ -33,7 +33,6 @@ pub mod quiet;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
-pub mod reported;
 pub mod require;
 pub mod screen;
 #[allow(dead_code, reason = "the unit tests use the rest")]

@@ -41,11 +41,6 @@ impl Checker {
         Self { voters, ..Self::default() }
     }
 
-    /// So many lines of a kind.
-    pub fn count(&self, ev: &str) -> u64 {
-        self.counts.get(ev).copied().unwrap_or(0)
-    }
-
     /// The next line.
     pub fn line(&mut self, text: &str) {
         let line = Line { text, fields: serde_json::from_str(text).unwrap_or_else(|error| panic!("{text}: {error}")) };

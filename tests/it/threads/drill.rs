@@ -52,7 +52,7 @@ async fn a_crash_that_is_survived_holds() {
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     let step = &report.steps[0];
     let [forecast] = step.forecasts.as_slice() else { panic!("{step:?}") };
-    // A busy machine may let another node be first: `simulated::forecasts` counts how often it is right.
+    // A busy machine may let another node be first: `sim::tests::forecasts` counts how often it is right.
     assert!(["right", "wrong"].contains(&forecast.judged) && forecast.fault == step.faults[0], "{forecast:?}");
     assert!(forecast.expected.contains("takes over") && forecast.came.contains("took over"), "{forecast:?}");
     assert!(step.proof.as_ref().is_some_and(|proof| proof.proved), "{step:?}");

@@ -1,0 +1,129 @@
+//! A simulated operator who adds, promotes, demotes, removes and replaces members during the fault
+//! phase (paper §6). The operator also upgrades nodes that started with an older version.
+//!
+//! Unless the plan exceeds the fault model, every configuration that may take effect has a majority
+//! of undamaged disks.
+
+use crate::node::NodeInput;
+use crate::raft::rng::Rng;
+use crate::raft::{Configuration, Index, MemberChange, NodeId, VERSION};
+use crate::sim::context::Context;
+use crate::sim::coverage::Situation;
+use crate::sim::events::{Action, SimEvent};
+use crate::sim::host::{Hosts, node_id};
+use crate::sim::network::Network;
+use crate::sim::plan::Stream;
+
+/// Asks a node, usually the leader, for a random membership change generated from the seed
+/// `draw`.
+pub(super) fn change_members(ctx: &mut Context<'_>, hosts: &mut Hosts, network: &Network, draw: u64) -> Option<Action> {
+    let mut rng = Rng::new(draw);
+    let any = rng.below(hosts.len() as u64) as usize;
+    let host = hosts.leader().filter(|_| !rng.chance(1, 8)).unwrap_or(any);
+    request_change(ctx, hosts, network, host, &mut rng)
+}
+
+/// Asks a partitioned leader to transfer leadership or, if the run allows it, to change the
+/// membership.
+pub(in crate::sim) fn request_from_stranded_leader(
+    ctx: &mut Context<'_>,
+    hosts: &mut Hosts,
+    network: &Network,
+    host: usize,
+) -> Option<Action> {
+    let mut rng = Rng::new(ctx.timing.next_u64());
+    if ctx.is_healing() {
+        return None;
+    }
+    if ctx.plan.spares > 0 && rng.chance(1, 2) {
+        return request_change(ctx, hosts, network, host, &mut rng);
+    }
+    let to = rng.chance(1, 2).then(|| node_id(rng.below(hosts.len() as u64) as usize));
+
+    Some(hosts[host].request(|ticket| NodeInput::Transfer { ticket, to }))
+}
+
+/// Asks the leader to set the address of its n-th member, to the correct or to a wrong address.
+pub(super) fn readdress(hosts: &mut Hosts, network: &Network, member: u64, is_correct: bool) -> Option<Action> {
+    let leader = hosts.leader()?;
+    let members = hosts[leader].members().map(Configuration::members).unwrap_or_default();
+    let node = members.get(member as usize % members.len().max(1)).copied()?;
+    let address = if is_correct { network.address_of(node) } else { format!("{node}:1") };
+    let changes = vec![MemberChange::Move { node, address }];
+    Some(hosts[leader].request(|ticket| NodeInput::ChangeMembers { ticket, changes, decided_on: None }))
+}
+
+fn request_change(
+    ctx: &mut Context<'_>,
+    hosts: &mut Hosts,
+    network: &Network,
+    host: usize,
+    rng: &mut Rng,
+) -> Option<Action> {
+    let current = hosts[host].members()?.clone();
+    let changes = draw_changes(rng, &current, hosts.len() as u64, |node| network.address_of(node));
+    // Invalid changes are sent too, because the node must refuse them.
+    let next = current.changed(&changes).unwrap_or_else(|_| current.clone());
+    let unreliable = hosts.unreliable(ctx);
+    if !ctx.plan.beyond_model && !next.is_majority(|voter| !unreliable.contains(&voter)) {
+        return None;
+    }
+    let decided_on = match rng.below(8) {
+        0..=3 => None,
+        // The operator based the request on an outdated configuration.
+        4 => Some(Index(rng.below(current.index().0 + 1))),
+        _ => Some(current.index()),
+    };
+    ctx.coverage.hit(Situation::MembershipChangeRequested);
+    ctx.coverage.hit_if(Situation::SeveralMembersAtOnce, changes.len() > 1);
+    ctx.log(|| format!("{} is asked for `{current}` to `{next}`", node_id(host)));
+    Some(hosts[host].request(|ticket| NodeInput::ChangeMembers { ticket, changes, decided_on }))
+}
+
+fn draw_changes(
+    rng: &mut Rng,
+    current: &Configuration,
+    hosts: u64,
+    address_of: impl Fn(NodeId) -> String,
+) -> Vec<MemberChange> {
+    let pick = |rng: &mut Rng, nodes: &[NodeId]| nodes.get(rng.below(nodes.len().max(1) as u64) as usize).copied();
+    let mut changes = Vec::new();
+    for _ in 0..=rng.below(3) {
+        let change = match rng.below(8) {
+            0..=2 if current.next_id().0 <= hosts && changes.is_empty() => {
+                // Sometimes try to reuse an old node id.
+                let old = NodeId(1 + rng.below(current.next_id().0));
+                let node = if rng.chance(1, 6) { old } else { current.next_id() };
+                Some(MemberChange::Add { node, address: address_of(node) })
+            }
+            3 if rng.chance(1, 4) => pick(rng, &current.members()).map(MemberChange::Promote),
+            0..=4 => pick(rng, current.learners()).map(MemberChange::Promote),
+            5 => pick(rng, current.voters()).map(MemberChange::Demote),
+            6 => pick(rng, current.voters()).map(MemberChange::Remove),
+            _ => pick(rng, &current.members()).map(MemberChange::Remove),
+        };
+        changes.extend(change.filter(|change| !changes.contains(change)));
+    }
+    changes
+}
+
+/// Schedules the upgrade of each older node at a random time.
+pub(in crate::sim) fn schedule_upgrades(ctx: &mut Context<'_>, hosts: &Hosts) {
+    let older = (0..hosts.len()).filter(|host| hosts[*host].options.reads < VERSION);
+    for host in older {
+        let mut rng = ctx.plan.rng(Stream::Upgrades).fork(1_000 + host as u64);
+        ctx.schedule(rng.below(ctx.plan.faults_us), SimEvent::Upgrade { host });
+    }
+}
+
+/// Stops a node without losing writes, and restarts it with the newest version.
+pub(in crate::sim) fn upgrade(ctx: &mut Context<'_>, hosts: &mut Hosts, host: usize) -> Option<Action> {
+    if ctx.observer.suspends_restarts {
+        ctx.schedule(1_000_000, SimEvent::Upgrade { host });
+        return None;
+    }
+    ctx.log(|| format!("{} is upgraded", node_id(host)));
+    hosts[host].options.reads = VERSION;
+    let down_us = 10_000 + ctx.timing.below(200_000);
+    Some(Action::Crash { host, power: false, down_us: Some(down_us) })
+}

@@ -1,0 +1,152 @@
+//! Simulates connection handshakes between nodes, using the TCP transport's logic without sockets.
+
+use std::collections::BTreeMap;
+
+use crate::raft::{Epoch, Incarnation, NodeId};
+use crate::sim::context::Context;
+use crate::sim::coverage::Situation;
+use crate::sim::host::{Hosts, node_id};
+use crate::transport::cluster_id;
+use crate::transport::faults::Rules;
+use crate::transport::tcp::PeerStoreRecord;
+use crate::transport::tcp::first_start::FirstStart;
+use crate::transport::tcp::introduction::BootstrapReply;
+use crate::transport::tcp::node_info::MemberIds;
+use crate::transport::tcp::refusals::Refusals;
+
+const CLUSTER_NAME: &str = "sim";
+
+/// The handshake records that a data directory holds in addition to the store.
+#[derive(Clone, Debug, Default)]
+pub(in crate::sim) struct PeerRecords {
+    /// One record for each time the node started on this store, oldest first. The random number in
+    /// the first record serves as the store's id.
+    starts: Vec<Incarnation>,
+    /// The last known state of each peer's store, by host.
+    met: BTreeMap<usize, PeerStoreRecord>,
+    refusals: Refusals,
+}
+
+pub(in crate::sim) struct Handshakes {
+    /// The handshake records of each host.
+    records: Vec<PeerRecords>,
+    /// For each pair of dialer and acceptor, their incarnations at the last handshake and whether
+    /// that handshake succeeded.
+    last: BTreeMap<(usize, usize), ([u64; 2], bool)>,
+    starts: u128,
+    /// The coverage counter for refused handshakes, if they are counted.
+    refusal_situation: Option<Situation>,
+}
+
+impl Handshakes {
+    pub(super) fn new(hosts: usize, refusal_situation: Option<Situation>) -> Self {
+        Self { records: vec![PeerRecords::default(); hosts], last: BTreeMap::new(), starts: 0, refusal_situation }
+    }
+
+    pub(super) fn record_start(&mut self, host: usize) {
+        self.starts += 1;
+        let starts = &mut self.records[host].starts;
+        starts.push(Incarnation { epoch: Epoch(starts.len() as u64 + 1), boot: self.starts });
+    }
+
+    pub(super) fn has_met_peers(&self, host: usize) -> bool {
+        !self.records[host].met.is_empty()
+    }
+
+    pub(super) fn is_excluded(&self, host: usize) -> bool {
+        self.records[host].refusals.excludes_node()
+    }
+
+    pub(in crate::sim) fn copy_records(&self, host: usize) -> PeerRecords {
+        self.records[host].clone()
+    }
+
+    pub(in crate::sim) fn replace_records(&mut self, host: usize, records: PeerRecords) {
+        self.records[host] = records;
+    }
+
+    /// Erases what a host has recorded about its peers' stores.
+    pub(in crate::sim) fn forget_peers(&mut self, host: usize) {
+        self.records[host].met.clear();
+    }
+
+    /// Returns whether a node has started, and every peer has seen its latest start.
+    pub(in crate::sim) fn is_latest_start_known(&self, host: usize) -> bool {
+        let newest = self.records[host].starts.last().copied();
+        let mut peers = (0..self.records.len()).filter(|peer| *peer != host);
+        newest.is_some()
+            && peers.all(|peer| self.records[peer].met.get(&host).and_then(PeerStoreRecord::newest) == newest)
+    }
+
+    /// Returns whether the transport would deliver a message, performing a handshake if needed.
+    pub(super) fn is_admitted(&mut self, ctx: &mut Context<'_>, hosts: &Hosts, from: usize, to: usize) -> bool {
+        let is_connected = match self.last.get(&(from, to)) {
+            Some((incarnations, success)) if *incarnations == [from, to].map(|host| hosts[host].incarnation()) => {
+                *success
+            }
+            _ => self.shake_hands(ctx, hosts, from, to),
+        };
+        is_connected && !self.is_excluded(from) && !self.is_excluded(to)
+    }
+
+    /// Performs a handshake and returns whether both sides accept each other. The dialer checks the
+    /// acceptor's store first.
+    fn shake_hands(&mut self, ctx: &mut Context<'_>, hosts: &Hosts, dialer: usize, acceptor: usize) -> bool {
+        let Self { records, last, .. } = self;
+        let sides = [(dialer, acceptor), (acceptor, dialer)];
+        let success = sides.into_iter().all(|(checker, checked)| {
+            let starts = records[checked].starts.clone();
+            let Some(first) = starts.first() else { return false };
+            let result = records[checker].met.entry(checked).or_default().check(first.boot, &starts);
+            if let (Err(refusal), Some(local_members)) = (result, hosts[checked].members()) {
+                records[checked].refusals.refused(node_id(checker), refusal, local_members);
+            }
+            result.is_ok()
+        });
+        for (peer, host) in sides.into_iter().filter(|_| success) {
+            let committed = hosts[peer].members().filter(|members| Some(members.index()) <= hosts[peer].commit());
+            if let Some(local_members) = hosts[host].members() {
+                records[host].refusals.accepted(node_id(peer), committed.map(MemberIds::of).as_ref(), local_members);
+            }
+        }
+        last.insert((dialer, acceptor), ([dialer, acceptor].map(|host| hosts[host].incarnation()), success));
+        if !success && let Some(situation) = self.refusal_situation {
+            ctx.coverage.hit(situation);
+        }
+        success
+    }
+
+    /// Makes every node dial the members of its configuration, even if it has no message for them.
+    pub(in crate::sim) fn redial(&mut self, ctx: &mut Context<'_>, hosts: &Hosts, rules: &Rules) {
+        for from in 0..hosts.len() {
+            for to in 0..hosts.len() {
+                if dials(hosts, rules, from, to) && hosts[to].is_up() {
+                    self.shake_hands(ctx, hosts, from, to);
+                }
+            }
+        }
+    }
+
+    /// Runs the `--bootstrap-once` check for a host with an empty data directory. On failure,
+    /// returns the member that shows that the cluster already exists.
+    pub(in crate::sim) fn check_first_start(&self, hosts: &Hosts, rules: &Rules, host: usize) -> Result<(), NodeId> {
+        let founders = &hosts[host].options.configuration;
+        let cluster = cluster_id::of(CLUSTER_NAME, founders, false);
+        let mut evidence = FirstStart::new(CLUSTER_NAME, cluster, founders.members());
+        for peer in (0..hosts.len()).filter(|peer| dials(hosts, rules, *peer, host)) {
+            evidence.on_call(node_id(peer), cluster);
+            if founders.is_member(node_id(peer)) {
+                let remembers = self.records[peer].met.contains_key(&host);
+                let reply = if remembers { BootstrapReply::Remembered } else { BootstrapReply::New { cluster } };
+                evidence.on_reply(node_id(peer), &reply)?;
+            }
+        }
+        evidence.decide()
+    }
+}
+
+/// Returns whether `from` is running, has `to` in its configuration and can reach it.
+fn dials(hosts: &Hosts, rules: &Rules, from: usize, to: usize) -> bool {
+    let is_listed = hosts[from].members().is_some_and(|members| members.is_member(node_id(to)));
+    from != to && is_listed && !rules.is_cut(node_id(from), node_id(to))
+}

@@ -1,0 +1,10 @@
+//! Tests that run whole simulated clusters.
+
+mod determinism;
+mod elections;
+mod forecasts;
+mod recordings;
+mod regressions;
+mod reported;
+mod stalls;
+mod swarm;

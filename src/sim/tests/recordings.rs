@@ -1,0 +1,216 @@
+//! Verifies the client histories and node traces of simulated runs with checkers that are
+//! independent of the simulator.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::check::Property;
+use crate::check::clients::check_history;
+use crate::check::history::{self, Call, CallResult, HistoryEvent, HistoryRecord};
+use crate::check::trace::TraceLine;
+use crate::check::traces::TraceChecker;
+use crate::sim::context::Checked;
+use crate::sim::swarm::run;
+use crate::sim::{Limits, Profile, RunPlan, Situation, World};
+use crate::support::trace_checker::Checker;
+use crate::util::sweep::sweep;
+
+const PROFILES: [Profile; 5] = [Profile::Quiet, Profile::Network, Profile::Disk, Profile::Crash, Profile::Everything];
+
+fn plan(seed: u64) -> RunPlan {
+    RunPlan::draw(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default())
+}
+
+fn history(seed: u64) -> Vec<HistoryRecord> {
+    let mut records = Vec::new();
+    let mut sink = |record: &HistoryRecord| records.push(record.clone());
+    let report = World::new(plan(seed), None).with_history(&mut sink).run();
+    assert_eq!(report.violation, None, "seed {seed}");
+    records
+}
+
+/// The node traces of a run as JSON lines. Some runs end by corrupting a node's memory or rolling
+/// back its disk, after which the traces may rightly show a violation.
+#[derive(Default)]
+struct Traces {
+    /// The lines before the deliberate damage, or all lines if there was none.
+    before_damage: Vec<String>,
+    after_damage: Vec<String>,
+}
+
+fn traces(plan: RunPlan) -> Traces {
+    let seed = plan.seed;
+    let is_damaged = AtomicBool::new(false);
+    let mut watch_for_damage = |line: &str| {
+        if line.contains("is damaged in memory") || line.contains("operator: RestoreDisk") {
+            is_damaged.store(true, Ordering::Relaxed);
+        }
+    };
+    let mut traces = Traces::default();
+    let mut sink = |line: &TraceLine| {
+        let lines =
+            if is_damaged.load(Ordering::Relaxed) { &mut traces.after_damage } else { &mut traces.before_damage };
+        lines.push(serde_json::to_string(&line.json()).expect("a trace line should serialize"));
+    };
+    let report = World::new(plan, Some(&mut watch_for_damage)).with_node_traces(true, &mut sink).run();
+    assert_eq!(report.violation, None, "seed {seed}");
+    assert!(!traces.before_damage.is_empty(), "seed {seed} should leave a trace to check");
+    traces
+}
+
+/// Runs the checker of `raft-tui trace check`, and returns the number of applied entries.
+fn check_trace(seed: u64, lines: &[String]) -> Checked<usize> {
+    let mut checker = TraceChecker::default();
+    checker.begin_file();
+    for (position, line) in lines.iter().enumerate() {
+        checker.line(line).unwrap_or_else(|error| panic!("seed {seed}, line {}: {error}", position + 1))?;
+    }
+    Ok(checker.finish()?.applied)
+}
+
+#[test]
+fn client_histories_are_linearizable() {
+    let mut ok = 0;
+    let mut fail = 0;
+    let mut info = 0;
+    for seed in 0..sweep(4, 40) {
+        let records = history(seed);
+        let text: String = records.iter().map(|record| history::line(record) + "\n").collect();
+        assert_eq!(history::read(&text).as_ref(), Ok(&records), "seed {seed}");
+        let summary = check_history(&records).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        assert!(summary.undecided.is_empty(), "seed {seed}: {summary:?}");
+        let unended = records.len() as u64 - 2 * summary.operations;
+        assert_eq!(unended, 0, "seed {seed}: every operation should end");
+        ok += summary.ok;
+        fail += summary.fail;
+        info += summary.info;
+    }
+    assert!(ok > sweep(400, 4_000) && fail > sweep(0, 400) && info > sweep(0, 100), "{ok} {fail} {info}");
+}
+
+/// Rewrites a read in a valid history to return an overwritten value, which the checker must catch.
+#[test]
+#[ignore = "slow"]
+fn injected_stale_read_is_detected() {
+    let mut caught = 0;
+    for seed in 0..20 {
+        let mut records = history(seed);
+        let invoked = |op: u64, records: &[HistoryRecord]| {
+            records.iter().find_map(|record| match &record.event {
+                HistoryEvent::Invoke { key, call, .. } if record.op == op => Some((key.clone(), call.clone())),
+                _ => None,
+            })
+        };
+        // Find the last read for which another read of the same key returned a different value.
+        let reads: Vec<_> = (records.iter().enumerate())
+            .filter_map(|(position, record)| match &record.event {
+                HistoryEvent::Ok { result: CallResult::Value(value), .. } => {
+                    Some((position, invoked(record.op, &records)?.0, value.clone()))
+                }
+                _ => None,
+            })
+            .collect();
+        let stale = reads.iter().rev().find_map(|(position, key, current)| {
+            let old =
+                reads.iter().find(|(_, other_key, value)| other_key == key && value != current && value.is_some())?;
+            Some((*position, old.2.clone()))
+        });
+        let Some((position, old)) = stale else { continue };
+        let HistoryEvent::Ok { result, .. } = &mut records[position].event else {
+            unreachable!("the record should be a read result")
+        };
+        *result = CallResult::Value(old);
+        let Err(violation) = check_history(&records) else { continue };
+        assert_eq!(violation.property, Property::Linearizability, "{violation}");
+        caught += 1;
+    }
+    // Not every rewrite is caught, because an old value can be valid during concurrent writes.
+    assert!(caught >= 10, "{caught}");
+}
+
+#[test]
+fn list_operations_leave_gaps_in_history() {
+    let records = history(1);
+    let invoked: Vec<u64> = (records.iter())
+        .filter(|record| matches!(record.event, HistoryEvent::Invoke { .. }))
+        .map(|record| record.op)
+        .collect();
+    assert!(invoked.is_sorted_by(|one, next| one < next));
+    assert!(invoked.len() < *invoked.last().unwrap() as usize);
+    let reads = |record: &HistoryRecord| matches!(&record.event, HistoryEvent::Invoke { call: Call::Get, .. });
+    assert!(records.iter().any(reads));
+}
+
+#[test]
+#[ignore = "slow"]
+fn node_traces_pass_independent_checker() {
+    let mut all = Checker::default();
+    for seed in 0..30 {
+        // Leave out disk faults, because a damaged disk may legitimately lose durable entries.
+        let profile = [Profile::Quiet, Profile::Network, Profile::Crash][seed as usize % 3];
+        let plan = RunPlan::draw(seed, profile, &Limits::default());
+        let mut checker = Checker::of(plan.nodes as usize);
+        for line in traces(plan).before_damage {
+            checker.line(&line);
+        }
+        assert!(!checker.counts.contains_key("gap"), "seed {seed}: the trace should have no gaps");
+        for (ev, count) in checker.counts {
+            *all.counts.entry(ev).or_default() += count;
+        }
+    }
+    for ev in
+        ["boot", "vote", "term", "leader", "append", "truncate", "durable", "commit", "apply", "snapshot", "crash"]
+    {
+        assert!(all.counts.get(ev).is_some_and(|count| *count > 5), "{ev}: {:?}", all.counts);
+    }
+}
+
+/// The checker of `raft-tui trace check` has less information than the simulator's, so it must
+/// accept every run that the simulator accepts.
+#[test]
+fn trace_checker_accepts_only_valid_traces() {
+    let mut applied = 0;
+    let mut caught = 0;
+    for seed in 0..sweep(3, 50) {
+        let lines = traces(plan(seed)).before_damage;
+        applied += check_trace(seed, &lines).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        // Corrupt the trace so that one node appears to apply a different command.
+        let mut corrupted = lines;
+        let last = corrupted.iter().rposition(|line| line.contains(r#""ev":"apply""#));
+        let Some(line) = last.map(|position| &mut corrupted[position]) else { continue };
+        *line = format!(r#"{}"h":"{}"}}"#, line.split(r#""h":"#).next().unwrap(), "0".repeat(32));
+        caught += usize::from(check_trace(seed, &corrupted).is_err());
+    }
+    assert!(applied > sweep(100, 4_000) && caught >= sweep(1, 30), "{applied} {caught}");
+}
+
+#[test]
+fn trace_checker_rejects_a_rolled_back_disk() {
+    let (seed, traces) = (0..100)
+        .map(|seed| {
+            let limits = Limits { events: Some(1_000), keep: Some(Vec::new()), ..Limits::default() };
+            RunPlan::draw(seed, Profile::Everything, &limits)
+        })
+        .find(|plan| World::new(plan.clone(), None).run().coverage.count(Situation::DiskRestored) > 0)
+        .map(|plan| (plan.seed, traces(plan)))
+        .expect("some seed should roll back a disk");
+    check_trace(seed, &traces.before_damage).expect("the trace should be valid until the rollback");
+    let all_lines = [traces.before_damage, traces.after_damage].concat();
+    let violation = check_trace(seed, &all_lines).expect_err("the rollback should be detected");
+    assert_eq!(violation.property, Property::Durability, "seed {seed}: {violation}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn recording_does_not_change_run() {
+    for seed in [3, 4, 8] {
+        let mut lines = 0;
+        let mut records = 0;
+        let mut line = |_: &TraceLine| lines += 1;
+        let mut record = |_: &HistoryRecord| records += 1;
+        let world = World::new(plan(seed), None).with_node_traces(true, &mut line).with_history(&mut record);
+        let recorded = world.run();
+        let unrecorded = run(seed, PROFILES[seed as usize % PROFILES.len()], &Limits::default());
+        assert_eq!((recorded.fingerprint, recorded.events), (unrecorded.fingerprint, unrecorded.events), "seed {seed}");
+        assert!(lines > 0 && records > 0);
+    }
+}

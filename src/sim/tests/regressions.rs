@@ -1,0 +1,56 @@
+//! Pins a seed for each rare situation in which a node or a simulator check once had a bug.
+//!
+//! Any change to the simulator's random draws changes these runs. To regenerate the table, run
+//! `cargo test --release --lib -- --ignored --nocapture sim::tests::regressions`.
+
+use crate::sim::swarm::run;
+use crate::sim::{Limits, Profile, Situation};
+
+const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
+    (Situation::SnapshotTakenWhileInstalling, 3_108),
+    (Situation::VoteRequestOvertaken, 6),
+    (Situation::LateWinner, 498),
+    (Situation::LateCommit, 531),
+    (Situation::TruncatedForPastLeader, 124),
+    (Situation::QuarantineResumed, 5_091_262_311),
+    (Situation::OnlyVoterLost, 7_254),
+    (Situation::DamageAfterUnsyncedSurvived, 21),
+    (Situation::KeptForFollower, 2),
+    (Situation::LeaderOutsideCore, 5_091_269_176),
+];
+
+#[test]
+#[ignore = "slow"]
+fn rare_situations_are_reached_without_violations() {
+    assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
+    for (situation, seed) in SEEDS {
+        let report = run(seed, Profile::Everything, &Limits::default());
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert!(
+            report.coverage.count(situation) > 0,
+            "seed {seed} no longer reaches {situation:?}: see the top of this file"
+        );
+    }
+}
+
+#[test]
+#[ignore = "searches for minutes, and only prints the table"]
+#[allow(clippy::print_stdout, reason = "the table is the result")]
+fn find_a_seed_for_each_rare_situation() {
+    let mut missing = Situation::RARE.to_vec();
+    for seed in 1..=200_000 {
+        let coverage = run(seed, Profile::Everything, &Limits::default()).coverage;
+        for situation in missing.extract_if(.., |situation| coverage.count(*situation) > 0) {
+            println!("    (Situation::{situation:?}, {seed}),");
+        }
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("never reached: {missing:?}");
+}
+
+#[test]
+fn quarantine_may_end_without_later_term_commits() {
+    assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
+}
