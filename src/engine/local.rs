@@ -313,7 +313,7 @@ impl Launcher for LocalCluster {
         {
             // It may have ended just now.
             let _ = child.kill().and_then(|()| child.wait());
-            process.state = Some(RunState::Crashed { at_us: self.clock.now_us() });
+            process.state = Some(RunState::Crashed { at_us: self.clock.now().as_micros() });
         }
         true
     }

@@ -38,6 +38,7 @@ use crate::raft::{
 use crate::storage::faulty::FaultHandle;
 use crate::transport::Link;
 use crate::transport::clock::ClusterClock;
+use crate::transport::time::{ClusterDuration, ClusterTime};
 use crate::transport::timer::Timer;
 use crate::util::queue_map::QueueMap;
 
@@ -59,7 +60,7 @@ const DAMAGE_ALARM_TTL: Duration = Duration::from_hours(1);
 
 /// Disk writes slower than this are reported. The value is the shortest delay of a heartbeat that
 /// can trigger an election.
-const SLOW_WRITE_US: u64 = 250_000;
+const SLOW_WRITE_THRESHOLD: Duration = Duration::from_millis(250);
 
 /// The minimum real time between two reports of a slow write.
 const SLOW_WRITE_REPORT_INTERVAL: Duration = Duration::from_secs(10);
@@ -72,7 +73,7 @@ pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 
 /// When the clock is slowed so that a tick takes longer than this in real time, users can see
 /// individual ticks in the console.
-const VISIBLE_TICK_US: u64 = 50_000;
+const VISIBLE_TICK: Duration = Duration::from_millis(50);
 
 /// Everything that a node needs to run.
 pub struct NodeSpec {
@@ -99,9 +100,8 @@ pub struct NodeSpec {
     pub disk_faults: FaultHandle,
     /// Receives events and applied commands. When the queue is full they are dropped.
     pub observer: mpsc::Sender<Observed>,
-    /// Decides whether a command applied at the given cluster time (in microseconds) is sent to the
-    /// observer.
-    pub wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
+    /// Decides whether a command applied at the given time is sent to the observer.
+    pub wants_commands: Box<dyn FnMut(ClusterTime) -> bool + Send>,
     /// Status reports include the newest log entries until the log grows past this index.
     pub reports_tail_until: Index,
     /// Counts the notifications dropped because the observer's queue was full.
@@ -153,8 +153,8 @@ async fn run_node<A: Responder>(
     let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
     let epoch = recovered.epoch;
     let id = spec.options.id;
-    let now_us = spec.clock.now_us();
-    let tracer = spec.trace.map(|sink| Tracer::boot(sink, now_us, &spec.options.configuration, &recovered));
+    let now = spec.clock.now();
+    let tracer = spec.trace.map(|sink| Tracer::boot(sink, now.as_micros(), &spec.options.configuration, &recovered));
     // Mix the node's start count into the seed, so that each restart gets different election
     // timeouts.
     let seed = spec.seed.wrapping_add(epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -166,7 +166,7 @@ async fn run_node<A: Responder>(
         node,
         outputs: Vec::new(),
         is_quick,
-        ticker: Ticker::new(now_us),
+        ticker: Ticker::new(now),
         clock: spec.clock,
         link: (spec.connect)(epoch, store),
         background: Background::new(id.to_string(), snapshots, spec.machine, result_sender),
@@ -240,7 +240,7 @@ struct Driver<A> {
     transfers: mpsc::Receiver<PendingTransfer>,
     job_results: mpsc::UnboundedReceiver<JobResult>,
     observer: mpsc::Sender<Observed>,
-    wants_commands: Box<dyn FnMut(u64) -> bool + Send>,
+    wants_commands: Box<dyn FnMut(ClusterTime) -> bool + Send>,
     reports_tail_until: Index,
     last_command: Option<Index>,
     dropped: Arc<AtomicU64>,
@@ -262,16 +262,16 @@ impl<A: Responder> Driver<A> {
     async fn run(&mut self, idle_timer: &Timer, stop_request: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
         // Run the node once without inputs, so that it reports what was found on disk.
-        if let Err(exit) = self.turn(self.clock.now_us(), &mut inputs) {
+        if let Err(exit) = self.turn(self.clock.now(), &mut inputs) {
             return exit;
         }
         // Reuse both timers, because creating one costs about as much as a short iteration of this
         // loop.
         let clock = self.clock.clone();
-        let mut wake_at_us = 0;
+        let mut wake_at = ClusterTime::ZERO;
         let busy_timer = Timer::default();
-        let sleep = |is_idle, at_us| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at_us);
-        let mut tick_due = pin!(sleep(false, wake_at_us));
+        let sleep = |is_idle, at| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at);
+        let mut tick_due = pin!(sleep(false, wake_at));
         let mut report_due = pin!(tokio::time::sleep(REPORT_INTERVAL));
         loop {
             if self.has_unreported_changes && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
@@ -289,14 +289,14 @@ impl<A: Responder> Driver<A> {
                 }
             }
             if inputs.is_empty() {
-                if std::mem::replace(&mut wake_at_us, self.wake_at_us()) != wake_at_us {
-                    tick_due.set(sleep(self.ticker.is_idle(), wake_at_us));
+                if std::mem::replace(&mut wake_at, self.wake_at()) != wake_at {
+                    tick_due.set(sleep(self.ticker.is_idle(), wake_at));
                 }
                 let wants_report = self.set_report_timer(report_due.as_mut());
                 tokio::select! {
                     biased;
                     mode = &mut *stop_request => return ExitReason::Requested(mode.unwrap_or(Stop::Crash)),
-                    () = &mut tick_due => tick_due.set(sleep(false, wake_at_us)),
+                    () = &mut tick_due => tick_due.set(sleep(false, wake_at)),
                     // Wake up to report the last change, even if no further input arrives.
                     () = &mut report_due, if wants_report => continue,
                     Some(reply) = self.disk_replies.recv() => match self.disk_input(reply) {
@@ -323,18 +323,20 @@ impl<A: Responder> Driver<A> {
 
     /// Returns the next wake-up time. When the cluster runs in slow motion, an idle node wakes at
     /// least every two ticks, so that the console shows all nodes' timers advancing together.
-    fn wake_at_us(&mut self) -> u64 {
-        let tick_us = self.clock.real_us(TICK_US);
-        let due_us = self.ticker.wake_at_us(|| if tick_us > VISIBLE_TICK_US { 0 } else { self.node.idle_ticks() });
-        let is_slowed_and_idle = self.ticker.is_idle() && tick_us > TICK_US;
-        if is_slowed_and_idle { due_us.min((self.clock.now_us() + 1).next_multiple_of(2 * TICK_US)) } else { due_us }
+    fn wake_at(&mut self) -> ClusterTime {
+        let real_tick = self.clock.to_real(ClusterDuration::TICK);
+        let due = self.ticker.wake_at(|| if real_tick > VISIBLE_TICK { 0 } else { self.node.idle_ticks() });
+        let is_slowed_and_idle = self.ticker.is_idle() && real_tick > Duration::from_micros(TICK_US);
+        if is_slowed_and_idle { due.min(self.clock.now().next_boundary(ClusterDuration::TICK * 2)) } else { due }
     }
 
     /// Arms the status report timer if there is an unreported change, and returns whether it was
     /// armed. An idle node normally skips the timer, because it reports on its next wake-up anyway.
     /// In very slow motion that delay would be visible, so idle nodes use the timer too.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
-        if !self.has_unreported_changes || (self.ticker.is_idle() && self.clock.real_us(TICK_US) <= VISIBLE_TICK_US) {
+        if !self.has_unreported_changes
+            || (self.ticker.is_idle() && self.clock.to_real(ClusterDuration::TICK) <= VISIBLE_TICK)
+        {
             return false;
         }
         if let Some(due) = self.reported_at.map(|at| at + REPORT_INTERVAL).filter(|due| *due != timer.deadline()) {
@@ -350,22 +352,22 @@ impl<A: Responder> Driver<A> {
         if self.disk_watch.is_dead(Instant::now()) {
             return Err(ExitReason::DiskHung);
         }
-        let now_us = self.clock.now_us();
-        if self.ticker.begins_idle_second(now_us) {
+        let now = self.clock.now();
+        if self.ticker.begins_idle_second(now) {
             self.clock.notify_idle_second();
         }
-        while let Some(at_us) = self.ticker.take_skipped(now_us) {
-            self.turn(at_us, &mut self.tick().collect())?;
+        while let Some(at) = self.ticker.take_skipped(now) {
+            self.turn(at, &mut self.tick().collect())?;
         }
-        if let Some(late_us) = self.ticker.take_due(now_us) {
-            let late = Duration::from_micros(self.clock.real_us(late_us));
+        if let Some(late) = self.ticker.take_due(now) {
+            let late = self.clock.to_real(late);
             if late >= LATE_TICK_THRESHOLD {
                 tracing::warn!("{} was paused for {:.1} s, or the machine is overloaded", self.id, late.as_secs_f64());
             }
             self.release_notices();
             inputs.extend(self.tick());
         }
-        self.turn(now_us, inputs)
+        self.turn(now, inputs)
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
@@ -397,14 +399,14 @@ impl<A: Responder> Driver<A> {
 
     fn disk_input(&mut self, reply: DiskReply) -> Result<NodeInput, ExitReason> {
         match reply {
-            DiskReply::Persisted { point, took_us } => {
-                self.node.meters().sync.add(took_us);
+            DiskReply::Persisted { point, elapsed } => {
+                self.node.meters().sync.add(elapsed.as_micros() as u64);
                 self.disk_watch.record_durable(point.number);
                 let may_report =
                     || self.slow_write_reported_at.is_none_or(|at| at.elapsed() >= SLOW_WRITE_REPORT_INTERVAL);
-                if took_us >= SLOW_WRITE_US && may_report() {
+                if elapsed >= SLOW_WRITE_THRESHOLD && may_report() {
                     self.slow_write_reported_at = Some(Instant::now());
-                    self.notify(Observed::SlowWrite { node: self.id, at_us: self.clock.now_us(), took_us });
+                    self.notify(Observed::SlowWrite { node: self.id, at: self.clock.now(), elapsed });
                 }
                 Ok(NodeInput::Persisted(point))
             }
@@ -426,24 +428,24 @@ impl<A: Responder> Driver<A> {
         Some(self.responders.add_request(request, responder))
     }
 
-    fn turn(&mut self, now_us: u64, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
+    fn turn(&mut self, now: ClusterTime, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.node.set_excluded(self.link.is_excluded());
         let node = &mut self.node;
         let is_quick = self.is_quick;
         if let Some(tracer) = &mut self.tracer {
-            tracer.inputs(now_us, inputs);
+            tracer.inputs(now.as_micros(), inputs);
         }
         // Catch panics, so that a failed assertion stops only this node and not others in the
         // process.
         let result = catch_unwind(AssertUnwindSafe(|| {
             let started = Instant::now();
             let has_time = &mut || is_quick && started.elapsed() < INLINE_APPLY_BUDGET;
-            node.turn_within(now_us, inputs.drain(..), has_time, &mut |output| outputs.push(output));
+            node.turn_within(now.as_micros(), inputs.drain(..), has_time, &mut |output| outputs.push(output));
         }));
         inputs.clear();
         if let Some(tracer) = &mut self.tracer {
-            tracer.outputs(now_us, self.node.causes(), &outputs);
+            tracer.outputs(now.as_micros(), self.node.causes(), &outputs);
         }
         let is_leadership_event =
             |output: &NodeOutput| matches!(output, NodeOutput::Event(event) if event.kind.is_about_leadership());
@@ -451,12 +453,12 @@ impl<A: Responder> Driver<A> {
             self.publish();
         }
         if !outputs.iter().all(|output| matches!(output, NodeOutput::Send(_))) {
-            self.ticker.mark_busy(now_us);
+            self.ticker.mark_busy(now);
         }
         if result.is_ok() {
-            self.store_notes.after_turn(now_us, &mut self.node, &mut |job| self.writer.send(job));
+            self.store_notes.after_turn(now.as_micros(), &mut self.node, &mut |job| self.writer.send(job));
         }
-        outputs.drain(..).for_each(|output| self.handle_output(now_us, output));
+        outputs.drain(..).for_each(|output| self.handle_output(now, output));
         self.outputs = outputs;
         if let Err(panic) = result {
             return Err(failed_assertion(panic_message(&*panic)));
@@ -468,13 +470,13 @@ impl<A: Responder> Driver<A> {
         Ok(())
     }
 
-    fn handle_output(&mut self, now_us: u64, output: NodeOutput) {
+    fn handle_output(&mut self, now: ClusterTime, output: NodeOutput) {
         match output {
             NodeOutput::Send(envelope) => self.notices.send_or_hold(envelope, |envelope| self.link.send(envelope)),
             NodeOutput::Persist(persist) => {
-                let now = Instant::now();
-                self.disk_watch.record_submitted(persist.point.number, now);
-                self.background.throttle.record_log_write(now.into_std());
+                let submitted_at = Instant::now();
+                self.disk_watch.record_submitted(persist.point.number, submitted_at);
+                self.background.throttle.record_log_write(submitted_at.into_std());
                 self.writer.persist(persist);
             }
             NodeOutput::Work(machine) => self.background.run_machine(machine),
@@ -499,13 +501,13 @@ impl<A: Responder> Driver<A> {
                     event.kind,
                     EventKind::Appended { .. } | EventKind::Durable { .. } | EventKind::Applied { .. }
                 ) {
-                    self.notify(Observed::Event { node: self.id, at_us: now_us, event });
+                    self.notify(Observed::Event { node: self.id, at: now, event });
                 }
             }
             NodeOutput::Applied { index, command } => {
                 let after = self.last_command.replace(index);
-                if (self.wants_commands)(now_us) {
-                    self.notify(Observed::Applied { node: self.id, at_us: now_us, index, after, command });
+                if (self.wants_commands)(now) {
+                    self.notify(Observed::Applied { node: self.id, at: now, index, after, command });
                 }
             }
         }
@@ -520,7 +522,7 @@ impl<A: Responder> Driver<A> {
         if matches!(exit, ExitReason::Requested(Stop::Shutdown)) {
             self.store_notes.record_commit(&self.node, &mut |job| self.writer.send(job));
         }
-        let ended_at_us = self.clock.now_us();
+        let ended_at = self.clock.now();
         let is_disk_hung = matches!(exit, ExitReason::DiskHung);
         let (thread, last, ended) = match exit {
             ExitReason::Requested(Stop::Shutdown) => (self.writer.finish(), TraceRecord::Stop, Ended::Stopped),
@@ -544,7 +546,7 @@ impl<A: Responder> Driver<A> {
             tokio::time::timeout(if is_disk_hung { HUNG_WRITER_TIMEOUT } else { Duration::MAX }, join(thread)).await;
         self.background.stop().await;
         if let Some(tracer) = self.tracer {
-            tracer.finish(ended_at_us, last);
+            tracer.finish(ended_at.as_micros(), last);
         }
         ended
     }
@@ -580,14 +582,14 @@ impl<A: Responder> Driver<A> {
     }
 
     fn publish_with(&mut self, violation: Option<String>) {
-        let now_us = self.clock.now_us();
+        let now = self.clock.now();
         let mut status = self.node.status();
         status.halted = status.halted.or(violation);
         let waiting = self.node.waiting();
         let made_at = Instant::now();
         let unsynced = self.disk_watch.oldest(made_at);
         let unsynced_us = unsynced.map(|age| age.as_micros() as u64);
-        let metrics = Metrics { unsynced_us, ..self.node.meters().metrics(now_us, &status) };
+        let metrics = Metrics { unsynced_us, ..self.node.meters().metrics(now.as_micros(), &status) };
         let histograms = self.node.meters().histograms();
         let notes = Arc::clone(&self.notes);
         let alarms = self.alarms(made_at);

@@ -2,6 +2,7 @@
 //! notifications that it publishes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -12,6 +13,7 @@ use super::meters::{Histograms, LogFacts, Metrics};
 use super::{ClientOutcome, FrozenState, NodeInput};
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
+use crate::transport::time::ClusterTime;
 
 /// A notification that a node sends to its observer.
 #[derive(Debug)]
@@ -19,16 +21,14 @@ pub enum Observed {
     /// A Raft protocol event.
     Event {
         node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
+        at: ClusterTime,
         /// The event with its cause.
         event: Event,
     },
     /// The node applied a command.
     Applied {
         node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
+        at: ClusterTime,
         /// Index of the entry.
         index: Index,
         /// The index of the previous command, or `None` for the first command since the node
@@ -38,13 +38,7 @@ pub enum Observed {
         command: Bytes,
     },
     /// A disk write was slow. These notifications are rate-limited.
-    SlowWrite {
-        node: NodeId,
-        /// Cluster time in microseconds.
-        at_us: u64,
-        /// The duration of the write, in microseconds of real time.
-        took_us: u64,
-    },
+    SlowWrite { node: NodeId, at: ClusterTime, elapsed: Duration },
 }
 
 /// How to stop a node.

@@ -34,8 +34,8 @@ pub enum DiskReply {
     Persisted {
         /// The last write of the group.
         point: SyncPoint,
-        /// The real time that writing and syncing took, in microseconds.
-        took_us: u64,
+        /// The real time that writing and syncing took.
+        elapsed: Duration,
     },
     /// The store failed and will not be used again.
     Failed(StorageError),
@@ -163,7 +163,7 @@ pub fn run(
         let started = Instant::now();
         mutant!("ack_before_write", (), {
             if let Some(last) = group.writes.last() {
-                let _ = replies.send(DiskReply::Persisted { point: last.point, took_us: 0 });
+                let _ = replies.send(DiskReply::Persisted { point: last.point, elapsed: Duration::ZERO });
             }
         });
         let result = group.store(&mut *storage);
@@ -175,8 +175,8 @@ pub fn run(
         }
         match (result, group.writes.last()) {
             (Ok(()), Some(last)) => {
-                let took_us = started.elapsed().as_micros() as u64;
-                let _ = replies.send(DiskReply::Persisted { point: last.point, took_us });
+                let elapsed = started.elapsed();
+                let _ = replies.send(DiskReply::Persisted { point: last.point, elapsed });
                 if let Err(error) = storage.settle() {
                     let _ = replies.send(DiskReply::Failed(error));
                     return;

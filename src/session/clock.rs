@@ -5,12 +5,13 @@
 //! Kept true: neither time ever falls.
 //! Not here: how cluster time is stopped and paced (`launcher.rs`), what a tick is (`node/`).
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::BoxFuture;
+use crate::transport::time::{ClusterDuration, ClusterTime};
 
 /// The clocks of a session.
 pub trait SessionClock: Send + Sync + 'static {
@@ -29,8 +30,8 @@ pub trait SessionClock: Send + Sync + 'static {
     /// Ready when cluster time runs and has reached `at_us` microseconds.
     fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()>;
 
-    /// How much real time so much cluster time takes at the present pace; both in microseconds.
-    fn real_us(&self, cluster_us: u64) -> u64;
+    /// Converts a duration from cluster time to real time at the current pace.
+    fn to_real(&self, duration: ClusterDuration) -> Duration;
 }
 
 /// Real time is the machine's, cluster time runs as its clock says.
@@ -48,15 +49,16 @@ impl SessionClock for ClusterClock {
     }
 
     fn cluster_now(&self) -> (u64, bool) {
-        self.read()
+        let (now, is_stopped) = self.read();
+        (now.as_micros(), is_stopped)
     }
 
     fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()> {
         let clock = self.clone();
-        Box::pin(async move { Self::sleep_until(&clock, at_us).await })
+        Box::pin(async move { Self::sleep_until(&clock, ClusterTime::from_micros(at_us)).await })
     }
 
-    fn real_us(&self, cluster_us: u64) -> u64 {
-        Self::real_us(self, cluster_us)
+    fn to_real(&self, duration: ClusterDuration) -> Duration {
+        Self::to_real(self, duration)
     }
 }

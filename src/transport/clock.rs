@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::time::{ClusterDuration, ClusterTime};
 use super::timer::Timer;
 
 /// The longest time that a once-per-second task waits to be woken by [`ClusterClock::idle_second`].
@@ -189,23 +190,23 @@ impl ClusterClock {
 
     /// Converts a cluster time, past or future, to the time on this clock.
     #[must_use]
-    pub fn at(&self, cluster_us: u64) -> u64 {
-        self.drift.borrow().local_us(cluster_us)
+    pub fn to_local(&self, time: ClusterTime) -> ClusterTime {
+        ClusterTime::from_micros(self.drift.borrow().local_us(time.as_micros()))
     }
 
-    /// Returns the current time in microseconds. This is cluster time unless the rate was changed.
+    /// Returns the current time. This is cluster time unless the rate was changed.
     #[must_use]
-    pub fn now_us(&self) -> u64 {
+    pub fn now(&self) -> ClusterTime {
         self.read().0
     }
 
     /// Returns the current time and whether the clock is stopped, both read atomically.
     #[must_use]
-    pub fn read(&self) -> (u64, bool) {
+    pub fn read(&self) -> (ClusterTime, bool) {
         let state = *self.state.borrow();
         // Read the cluster time before this node's clock rate. In the opposite order, a concurrent
         // rate change could make time go backwards.
-        (self.at(state.now_us()), state.is_stopped)
+        (self.to_local(ClusterTime::from_micros(state.now_us())), state.is_stopped)
     }
 
     #[must_use]
@@ -242,18 +243,19 @@ impl ClusterClock {
     /// Converts a duration from cluster time to real time at the current pace, as if the clock were
     /// running.
     #[must_use]
-    pub fn real_us(&self, cluster_us: u64) -> u64 {
-        self.state.borrow().real_us(cluster_us)
+    pub fn to_real(&self, duration: ClusterDuration) -> Duration {
+        Duration::from_micros(self.state.borrow().real_us(duration.as_micros()))
     }
 
-    /// Waits until the clock is running and has reached `at_us`, even if its pace changes
+    /// Waits until the clock is running and has reached `deadline`, even if its pace changes
     /// meanwhile.
-    pub async fn sleep_until(&self, at_us: u64) {
-        self.sleep_on(&Timer::default(), at_us).await;
+    pub async fn sleep_until(&self, deadline: ClusterTime) {
+        self.sleep_on(&Timer::default(), deadline).await;
     }
 
     /// Like [`Self::sleep_until`], but sleeps on the given timer.
-    pub async fn sleep_on(&self, timer: &Timer, at_us: u64) {
+    pub async fn sleep_on(&self, timer: &Timer, deadline: ClusterTime) {
+        let at_us = deadline.as_micros();
         let mut changes = self.state.subscribe();
         let mut drifts = self.drift.subscribe();
         loop {

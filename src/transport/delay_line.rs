@@ -16,8 +16,9 @@ use tokio::sync::Notify;
 
 use super::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
 use super::faults::{Fate, Faults, Rules};
-use super::probes::{ClockReading, FAULTY_PROBE_INTERVAL_US, PROBE_INTERVAL_US, Probe};
+use super::probes::{ClockReading, FAULTY_PROBE_INTERVAL, PROBE_INTERVAL_US, Probe};
 use super::sent::SentMessage;
+use super::time::{ClusterDuration, ClusterTime};
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::util::sync::lock;
 
@@ -101,37 +102,38 @@ impl<R: Receivers> Traffic<R> {
         &mut self.link(envelope).counts[envelope.message.kind() as usize]
     }
 
-    fn send(&mut self, envelope: Envelope, now_us: u64, is_stopped: bool, link_capacity: usize) {
+    fn send(&mut self, envelope: Envelope, now: ClusterTime, is_stopped: bool, link_capacity: usize) {
         self.counts(&envelope).sent += 1;
         if self.faults.decide_corruption(envelope.from, envelope.to) {
-            self.record_sent(&envelope, now_us, None);
+            self.record_sent(&envelope, now, None);
             self.count_drop(&envelope);
             return self.receivers.deliver_corrupted(envelope);
         }
         let from = envelope.from;
         let to = envelope.to;
-        let fate = self.faults.decide_intact(from, to, envelope.message.kind(), now_us);
-        match self.faults.queue(from, to, envelope.message.cost_bytes(), now_us, fate) {
+        let fate = self.faults.decide_intact(from, to, envelope.message.kind(), now.as_micros());
+        match self.faults.queue(from, to, envelope.message.cost_bytes(), now.as_micros(), fate) {
             Fate::Drop { .. } => {
-                self.record_sent(&envelope, now_us, None);
+                self.record_sent(&envelope, now, None);
                 self.count_drop(&envelope);
             }
             Fate::Deliver { due_us, again_us } => {
-                self.record_sent(&envelope, now_us, Some(due_us));
-                let duplicate = again_us.map(|due_us| (due_us, envelope.clone()));
-                for (due_us, envelope) in [(due_us, envelope)].into_iter().chain(duplicate) {
-                    if due_us <= now_us && !is_stopped {
+                let due = ClusterTime::from_micros(due_us);
+                self.record_sent(&envelope, now, Some(due));
+                let duplicate = again_us.map(|again_us| (ClusterTime::from_micros(again_us), envelope.clone()));
+                for (due, envelope) in [(due, envelope)].into_iter().chain(duplicate) {
+                    if due <= now && !is_stopped {
                         self.deliver(envelope);
                     } else {
-                        self.delay(due_us, envelope, link_capacity);
+                        self.delay(due, envelope, link_capacity);
                     }
                 }
             }
         }
     }
 
-    fn record_sent(&mut self, envelope: &Envelope, now_us: u64, due_us: Option<u64>) {
-        let sent = SentMessage::new(envelope, now_us, due_us);
+    fn record_sent(&mut self, envelope: &Envelope, now: ClusterTime, due: Option<ClusterTime>) {
+        let sent = SentMessage::new(envelope, now.as_micros(), due.map(ClusterTime::as_micros));
         self.link(envelope).newest[sent.kind as usize] = Some(sent);
     }
 
@@ -140,14 +142,14 @@ impl<R: Receivers> Traffic<R> {
         self.link(envelope).new_drops[envelope.message.kind() as usize] += 1;
     }
 
-    fn delay(&mut self, due_us: u64, envelope: Envelope, link_capacity: usize) {
+    fn delay(&mut self, due: ClusterTime, envelope: Envelope, link_capacity: usize) {
         let link = self.link(&envelope);
         if link.in_flight >= link_capacity {
             self.counts(&envelope).dropped_by_queue += 1;
             return;
         }
         link.in_flight += 1;
-        self.in_flight.push(due_us, envelope);
+        self.in_flight.push(due, envelope);
     }
 
     fn deliver(&mut self, envelope: Envelope) {
@@ -162,31 +164,32 @@ impl<R: Receivers> Traffic<R> {
         }
     }
 
-    fn deliver_due(&mut self, now_us: u64) {
-        while let Some(envelope) = self.in_flight.pop_due(now_us) {
+    fn deliver_due(&mut self, now: ClusterTime) {
+        while let Some(envelope) = self.in_flight.pop_due(now) {
             self.link(&envelope).in_flight -= 1;
             self.deliver(envelope);
         }
         let clock_us = self.receivers.clock_us();
-        while let Some(probe) = self.probes.pop_due(now_us) {
-            self.receivers.deliver_probe(probe, ClockReading { now_us, clock_us });
+        while let Some(probe) = self.probes.pop_due(now) {
+            self.receivers.deliver_probe(probe, ClockReading { now_us: now.as_micros(), clock_us });
         }
     }
 
-    fn send_probes(&mut self, now_us: u64, probe_all_links: bool) {
-        let now = ClockReading { now_us, clock_us: self.receivers.clock_us() };
-        for probe in self.receivers.probes(now, self.faults.rules(), probe_all_links) {
-            if let Fate::Deliver { due_us, again_us } = self.faults.decide_probe(probe.from, probe.to, now_us) {
-                self.probes.push(due_us, probe);
+    fn send_probes(&mut self, now: ClusterTime, probe_all_links: bool) {
+        let reading = ClockReading { now_us: now.as_micros(), clock_us: self.receivers.clock_us() };
+        for probe in self.receivers.probes(reading, self.faults.rules(), probe_all_links) {
+            if let Fate::Deliver { due_us, again_us } = self.faults.decide_probe(probe.from, probe.to, now.as_micros())
+            {
+                self.probes.push(ClusterTime::from_micros(due_us), probe);
                 if let Some(due_us) = again_us {
-                    self.probes.push(due_us, probe);
+                    self.probes.push(ClusterTime::from_micros(due_us), probe);
                 }
             }
         }
     }
 
-    fn next_due_us(&self) -> Option<u64> {
-        [self.in_flight.next_due_us(), self.probes.next_due_us()].into_iter().flatten().min()
+    fn next_due(&self) -> Option<ClusterTime> {
+        [self.in_flight.next_due(), self.probes.next_due()].into_iter().flatten().min()
     }
 
     /// Drops the in-flight messages that match `is_lost`, because their receiver is gone.
@@ -288,15 +291,15 @@ impl<R: Receivers> DelayLine<R> {
     /// Sends a message, on the sender's thread.
     pub(super) fn send(&self, envelope: Envelope) {
         let mut traffic = self.lock();
-        let (now_us, is_stopped) = self.clock.read();
-        let due_before = traffic.next_due_us();
+        let (now, is_stopped) = self.clock.read();
+        let due_before = traffic.next_due();
         if !is_stopped && due_before.is_some() {
             // Deliver overdue messages first. Otherwise the new message could overtake them when
             // the delivery task is running late.
-            traffic.deliver_due(now_us);
+            traffic.deliver_due(now);
         }
-        traffic.send(envelope, now_us, is_stopped, self.link_capacity);
-        let due = traffic.next_due_us();
+        traffic.send(envelope, now, is_stopped, self.link_capacity);
+        let due = traffic.next_due();
         if due.is_some() && due != due_before {
             self.reschedule.notify_one();
         }
@@ -308,48 +311,49 @@ impl<R: Receivers> DelayLine<R> {
     }
 
     async fn probe_loop(&self) {
-        let mut next_us = self.clock.now_us();
-        let mut all_at_us = next_us;
+        let mut next_probe_at = self.clock.now();
+        let mut probe_all_at = next_probe_at;
         loop {
             // On an idle node, send the probes when the node wakes up for a heartbeat. This saves a
             // separate wake-up and socket write.
             let is_idle = tokio::select! {
                 biased;
                 () = self.clock.idle_second() => true,
-                () = self.clock.sleep_until(next_us) => false,
+                () = self.clock.sleep_until(next_probe_at) => false,
             };
-            let (now_us, is_stopped) = self.clock.read();
+            let (now, is_stopped) = self.clock.read();
             if is_stopped {
                 continue;
             }
-            let probe_all_links = is_idle || now_us >= all_at_us;
+            let probe_all_links = is_idle || now >= probe_all_at;
             if probe_all_links {
-                all_at_us = now_us + if is_idle { IDLE_SECOND_TIMEOUT_US } else { PROBE_INTERVAL_US };
+                probe_all_at = now
+                    + ClusterDuration::from_micros(if is_idle { IDLE_SECOND_TIMEOUT_US } else { PROBE_INTERVAL_US });
             }
             let mut traffic = self.lock();
-            traffic.send_probes(now_us, probe_all_links);
+            traffic.send_probes(now, probe_all_links);
             if is_idle {
-                traffic.deliver_due(now_us);
+                traffic.deliver_due(now);
             }
             let is_clean = traffic.rules().is_clean();
             drop(traffic);
             self.reschedule.notify_one();
-            next_us = if is_clean { all_at_us } else { all_at_us.min(now_us + FAULTY_PROBE_INTERVAL_US) };
+            next_probe_at = if is_clean { probe_all_at } else { probe_all_at.min(now + FAULTY_PROBE_INTERVAL) };
         }
     }
 
     async fn delivery_loop(&self) {
         loop {
-            let due_us = self.lock().next_due_us();
-            let Some(due_us) = due_us else {
+            let due = self.lock().next_due();
+            let Some(due) = due else {
                 self.reschedule.notified().await;
                 continue;
             };
             tokio::select! {
-                () = self.clock.sleep_until(due_us) => {
-                    let (now_us, is_stopped) = self.clock.read();
+                () = self.clock.sleep_until(due) => {
+                    let (now, is_stopped) = self.clock.read();
                     if !is_stopped {
-                        self.lock().deliver_due(now_us);
+                        self.lock().deliver_due(now);
                     }
                 }
                 () = self.reschedule.notified() => {}
@@ -362,7 +366,7 @@ impl<R: Receivers> DelayLine<R> {
 #[derive(Debug)]
 struct DelayQueue<T> {
     /// The queued items, keyed by due time in microseconds and then by insertion order.
-    items: BTreeMap<(u64, u64), T>,
+    items: BTreeMap<(ClusterTime, u64), T>,
     pushed: u64,
 }
 
@@ -373,19 +377,19 @@ impl<T> Default for DelayQueue<T> {
 }
 
 impl<T> DelayQueue<T> {
-    fn push(&mut self, due_us: u64, item: T) {
+    fn push(&mut self, due: ClusterTime, item: T) {
         self.pushed += 1;
-        self.items.insert((due_us, self.pushed), item);
+        self.items.insert((due, self.pushed), item);
     }
 
-    /// Removes and returns the next item, if it is due by `now_us`.
-    fn pop_due(&mut self, now_us: u64) -> Option<T> {
-        self.items.first_entry().filter(|first| first.key().0 <= now_us).map(OccupiedEntry::remove)
+    /// Removes and returns the next item, if it is due by `now`.
+    fn pop_due(&mut self, now: ClusterTime) -> Option<T> {
+        self.items.first_entry().filter(|first| first.key().0 <= now).map(OccupiedEntry::remove)
     }
 
     /// Returns the due time of the next item, in microseconds of cluster time.
-    fn next_due_us(&self) -> Option<u64> {
-        self.items.first_key_value().map(|((due_us, _), _)| *due_us)
+    fn next_due(&self) -> Option<ClusterTime> {
+        self.items.first_key_value().map(|((due, _), _)| *due)
     }
 
     /// Removes and returns all items that match the predicate.

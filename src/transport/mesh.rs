@@ -188,7 +188,7 @@ impl Mesh {
     /// Returns a node's link measurements for each peer. The list is empty if the node is detached.
     #[must_use]
     pub fn probed(&self, node: NodeId) -> Vec<LinkMeasurements> {
-        let now_us = self.shared.clock.now_us();
+        let now_us = self.shared.clock.now().as_micros();
         let traffic = self.shared.delay_line.lock();
         let probers = traffic.receivers.get(&node).map(|port| &port.probers);
         probers.into_iter().flatten().filter_map(|(peer, prober)| prober.measurements(*peer, now_us)).collect()
@@ -197,7 +197,7 @@ impl Mesh {
     /// Returns the newest message of each kind that a node has recently sent on each link.
     #[must_use]
     pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
-        let since_us = self.shared.clock.now_us().saturating_sub(SENT_RETENTION_US);
+        let since_us = self.shared.clock.now().as_micros().saturating_sub(SENT_RETENTION_US);
         self.shared.delay_line.lock().sent_by(node, since_us).collect()
     }
 

@@ -28,6 +28,7 @@ pub mod sent;
 pub mod tcp;
 #[cfg(test)]
 mod tests;
+pub mod time;
 pub mod timer;
 pub mod tls;
 

@@ -17,13 +17,14 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::faults::Rules;
+use super::time::ClusterDuration;
 use crate::raft::NodeId;
 
 /// Cluster time between two probes to a peer, in microseconds.
 pub const PROBE_INTERVAL_US: u64 = 1_000_000;
 
 /// Cluster time between two bursts of probes on a faulty link, in microseconds.
-pub(super) const FAULTY_PROBE_INTERVAL_US: u64 = 50_000;
+pub(super) const FAULTY_PROBE_INTERVAL: ClusterDuration = ClusterDuration::from_millis(50);
 /// The number of probes sent back to back. Reordering only shows if probes follow each other
 /// closely.
 const BURST_SIZE: usize = 4;

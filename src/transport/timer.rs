@@ -81,6 +81,7 @@ mod tests {
 
     use super::*;
     use crate::transport::clock::ClusterClock;
+    use crate::transport::time::ClusterDuration;
 
     #[tokio::test]
     async fn timer_is_reusable_after_cancelled_sleep() {
@@ -89,9 +90,9 @@ mod tests {
         assert_eq!(timer.0.is_some(), cfg!(target_os = "linux"));
         for cancelled in [Duration::ZERO, Duration::from_nanos(1), Duration::from_hours(1)] {
             let _ = timer.sleep(cancelled).now_or_never();
-            let at_us = clock.now_us() + 3_000;
-            tokio::time::timeout(Duration::from_mins(1), clock.sleep_on(&timer, at_us)).await.unwrap();
-            assert!(clock.now_us() >= at_us);
+            let deadline = clock.now() + ClusterDuration::from_millis(3);
+            tokio::time::timeout(Duration::from_mins(1), clock.sleep_on(&timer, deadline)).await.unwrap();
+            assert!(clock.now() >= deadline);
         }
     }
 }

@@ -144,7 +144,7 @@ impl NodeHandle for Native {
             heard_at: snapshot.last_seen_at,
             current_at: snapshot.current_at,
             is_remote: snapshot.is_remote,
-            round_trip_us: snapshot.round_trip_us,
+            round_trip_us: snapshot.round_trip.map(|time| time.as_micros() as u64),
             bytes: snapshot.bytes_in.saturating_add(snapshot.bytes_out),
         }
     }
@@ -384,7 +384,7 @@ impl ControlPort for Direct {
             node_state: Some(node_state),
             last_seen_at: now,
             is_remote: false,
-            round_trip_us: None,
+            round_trip: None,
             bytes_in: 0,
             bytes_out: 0,
         }

@@ -22,6 +22,7 @@ use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
+use crate::transport::time::ClusterTime;
 
 /// What a node is to be.
 pub(super) struct OwnNode<'a> {
@@ -81,9 +82,10 @@ impl OwnNode<'_> {
 
 /// What was measured by the clock of all nodes, as this node's own clock has it.
 pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
+    let local_us = |at_us| clock.to_local(ClusterTime::from_micros(at_us)).as_micros();
     let one = |link: LinkMeasurements| LinkMeasurements {
-        due_since_us: clock.at(link.due_since_us),
-        heard_at_us: link.heard_at_us.map(|at_us| clock.at(at_us)),
+        due_since_us: local_us(link.due_since_us),
+        heard_at_us: link.heard_at_us.map(local_us),
         ..link
     };
     probed.into_iter().map(one).collect()

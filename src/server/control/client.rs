@@ -86,8 +86,8 @@ pub struct NodeSnapshot {
     pub current_at: Option<Instant>,
     /// Whether the node is reached over the network, as opposed to running in this process.
     pub is_remote: bool,
-    /// The latest ping round-trip time, in real time. `None` until the first ping is answered.
-    pub round_trip_us: Option<u64>,
+    /// The latest ping round-trip time. `None` until the first ping is answered.
+    pub round_trip: Option<Duration>,
     /// The total number of bytes received from the node, across reconnections.
     pub bytes_in: u64,
     pub bytes_out: u64,
@@ -210,7 +210,7 @@ impl Connection {
             last_seen_at: None,
             current_at: None,
             is_remote: true,
-            round_trip_us: None,
+            round_trip: None,
             bytes_in: 0,
             bytes_out: 0,
         });

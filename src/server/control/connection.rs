@@ -55,9 +55,9 @@ impl NodeSnapshot {
         self.last_seen_at = Some(at);
         (self.bytes_in, self.bytes_out) = bytes;
         if let Some(round_trip) = round_trip {
-            self.round_trip_us = Some(round_trip.as_micros() as u64);
+            self.round_trip = Some(round_trip);
         }
-        let in_transit = Duration::from_micros(self.round_trip_us.unwrap_or(0));
+        let in_transit = self.round_trip.unwrap_or_default();
         self.current_at = at.checked_sub(MAX_REPORT_AGE + in_transit);
     }
 }

@@ -29,6 +29,7 @@ use crate::model::milestones::{JournalEntry, JournalPart};
 use crate::model::narrate;
 use crate::model::own_report::RunState;
 use crate::raft::{Event, EventKind, NodeId};
+use crate::transport::time::ClusterTime;
 use crate::util::codec::{self, base64};
 use crate::util::sync::lock;
 use crate::util::text::utc;
@@ -119,10 +120,10 @@ impl Journal {
 
     /// Queues an event for writing, or counts it as dropped if the queue is full. `last` marks the
     /// end of the node's run, and is implied by halt and crash events.
-    pub fn record(&self, at_us: u64, what: ClusterEventKind, last: bool) {
+    pub fn record(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
         let ends = |run_state: &RunState| matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. });
         let last = last || matches!(&what, ClusterEventKind::RunState { run_state, .. } if ends(run_state));
-        if self.tasks.try_send(Task::Write { at: SystemTime::now(), at_us, what, last }).is_err() {
+        if self.tasks.try_send(Task::Write { at: SystemTime::now(), at_us: at.as_micros(), what, last }).is_err() {
             self.missing.fetch_add(1, Ordering::Relaxed);
         }
     }

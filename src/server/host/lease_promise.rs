@@ -11,9 +11,10 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::HostError;
-use crate::raft::{Options, TICK_US, Ticks};
+use crate::raft::{Options, Ticks};
 use crate::storage::StorageError;
 use crate::transport::clock::ClusterClock;
+use crate::transport::time::ClusterDuration;
 use crate::util::durable;
 
 const FILE: &str = "lease";
@@ -25,7 +26,8 @@ pub(super) struct LeasePromise {
     path: PathBuf,
     previous_ms: u64,
     current_ms: u64,
-    tick_us: u64,
+    /// The real length of a tick.
+    tick: Duration,
 }
 
 impl LeasePromise {
@@ -39,14 +41,15 @@ impl LeasePromise {
             path: path.clone(),
             why: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
         })?;
-        let tick_us = clock.real_us(TICK_US).max(1);
-        let current_ms = if options.leases { (options.election_timeout_ticks * tick_us).div_ceil(1_000) } else { 0 };
-        Ok(Self { path, previous_ms, current_ms, tick_us })
+        let tick = clock.to_real(ClusterDuration::TICK);
+        let current_ms =
+            if options.leases { (options.election_timeout_ticks * tick.as_micros() as u64).div_ceil(1_000) } else { 0 };
+        Ok(Self { path, previous_ms, current_ms, tick })
     }
 
     /// Returns the duration promised by the previous run, converted to this run's ticks.
     pub(super) fn previous_ticks(&self) -> Ticks {
-        self.previous_ms.saturating_mul(1_000).div_ceil(self.tick_us)
+        self.previous_ms.saturating_mul(1_000).div_ceil(self.tick.as_micros() as u64)
     }
 
     /// Stores how long this node promises not to vote, if that is longer than in the previous run.

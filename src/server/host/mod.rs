@@ -297,7 +297,7 @@ fn driver_spec(
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
-        wants_commands: Box::new(move |now_us| commands_wanted() && commands.take(now_us)),
+        wants_commands: Box::new(move |now| commands_wanted() && commands.take(now)),
         dropped: Arc::clone(&node.dropped),
         trace: config.trace.as_ref().map(|sink| sink.of(config.id)),
         versions: Box::new(move || connected.versions()),

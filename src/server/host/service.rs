@@ -36,6 +36,7 @@ use crate::transport::faults::Rules;
 use crate::transport::net::BoxFuture;
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{PeerView, Peers};
+use crate::transport::time::ClusterDuration;
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
 use crate::util::units::duration;
@@ -278,7 +279,7 @@ impl HostedNode {
     }
 
     pub(crate) fn emit(&self, what: ClusterEventKind) {
-        self.events.emit(self.spec.clock.now_us(), what);
+        self.events.emit(self.spec.clock.now(), what);
     }
 
     /// Forwards an event from the node's driver to the subscribed consoles and the journal.
@@ -295,17 +296,17 @@ impl HostedNode {
             return;
         }
         match observed {
-            Observed::Event { node, at_us, event } if narrate::is_told(&event) => {
-                self.events.emit(at_us, ClusterEventKind::Node { node, event });
+            Observed::Event { node, at, event } if narrate::is_told(&event) => {
+                self.events.emit(at, ClusterEventKind::Node { node, event });
             }
-            Observed::Applied { node, at_us, index, after, command } if self.events.wants_commands() => {
+            Observed::Applied { node, at, index, after, command } if self.events.wants_commands() => {
                 let after = after.unwrap_or_else(|| Index(index.0.saturating_sub(1)));
                 let command = self.spec.commands.describe_command(&command);
-                self.events.emit(at_us, ClusterEventKind::Applied { node, index, after, command });
+                self.events.emit(at, ClusterEventKind::Applied { node, index, after, command });
             }
-            Observed::SlowWrite { node, at_us, took_us } => {
-                let note = format!("a disk write took {}", duration(took_us));
-                self.events.write_journal(at_us, ClusterEventKind::Note { node, note }, false);
+            Observed::SlowWrite { node, at, elapsed } => {
+                let note = format!("a disk write took {}", duration(elapsed.as_micros() as u64));
+                self.events.write_journal(at, ClusterEventKind::Note { node, note }, false);
             }
             Observed::Event { .. } | Observed::Applied { .. } => {}
         }
@@ -314,13 +315,13 @@ impl HostedNode {
     /// Records in the journal that the node is shutting down on request.
     pub(crate) fn journal_shutdown(&self) {
         let what = ClusterEventKind::Note { node: self.spec.id, note: "it is shutting down on request".into() };
-        self.events.write_journal(self.spec.clock.now_us(), what, true);
+        self.events.write_journal(self.spec.clock.now(), what, true);
     }
 
     /// Records in the journal that the node's run ended abnormally, in `run_state`.
     pub(crate) fn journal_run_state(&self, run_state: RunState) {
         let what = ClusterEventKind::RunState { node: self.spec.id, run_state };
-        self.events.write_journal(self.spec.clock.now_us(), what, true);
+        self.events.write_journal(self.spec.clock.now(), what, true);
     }
 
     fn environment(&self) -> Surroundings {
@@ -481,7 +482,7 @@ impl NodeService for HostedNode {
             id: self.spec.id,
             run_state,
             own,
-            now_us: self.spec.clock.now_us(),
+            now_us: self.spec.clock.now().as_micros(),
             up_us: self.started.elapsed().as_micros() as u64,
             links: links.unwrap_or_default(),
             faults: Vec::new(),
@@ -596,11 +597,11 @@ impl NodeService for HostedNode {
         }
         mutant!("skip_clock_fault", self.spec.clock.set_rate(clock_rate));
         let is_stalled = disk.delay_us == Some(STALLED_US);
-        let real_us = disk.delay_us.filter(|_| !is_stalled).map_or(0, |us| self.spec.clock.real_us(us));
+        let delay = ClusterDuration::from_micros(disk.delay_us.filter(|_| !is_stalled).unwrap_or(0));
         let previous = self.spec.disk.rules();
         // A batch consists of a write and a sync, so each gets half of the delay.
         let wanted = DiskRules {
-            latency_us: real_us / 2,
+            latency_us: self.spec.clock.to_real(delay).as_micros() as u64 / 2,
             stall: is_stalled.then_some(Stall::UntilHealed),
             space_bytes: disk.is_full.then_some(0),
             ..previous.clone()

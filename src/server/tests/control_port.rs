@@ -6,6 +6,7 @@ use crate::server::control::protocol::{
     Rejection, VERSIONS,
 };
 use crate::server::control::state_parts::FIRST_EXTENSION_PART;
+use crate::transport::time::ClusterTime;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -479,8 +480,8 @@ async fn applied_command_events_go_only_to_consoles_requesting_them() {
     assert!(fixture.events.wants_commands());
     let command =
         ClusterEventKind::Applied { node: NodeId(3), index: Index(2), after: Index(1), command: "SET a 1".into() };
-    fixture.events.emit(1, command);
-    fixture.events.emit(2, ClusterEventKind::Faults { what: "news".into() });
+    fixture.events.emit(ClusterTime::from_micros(1), command);
+    fixture.events.emit(ClusterTime::from_micros(2), ClusterEventKind::Faults { what: "news".into() });
     for (console, expected) in [(&mut all, 2), (&mut some, 1)] {
         let mut received = 0;
         loop {
@@ -504,7 +505,9 @@ async fn slow_console_misses_events_without_blocking_others() {
     slow.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 20 })).await;
     slow.next_state().await;
     for number in 0..EVENT_COUNT {
-        fixture.events.emit(number, ClusterEventKind::Faults { what: format!("news {number}") });
+        fixture
+            .events
+            .emit(ClusterTime::from_micros(number), ClusterEventKind::Faults { what: format!("news {number}") });
         if number % 100 == 0 {
             tokio::task::yield_now().await;
         }
@@ -531,9 +534,10 @@ async fn stalled_and_idle_consoles_are_disconnected() {
     let mut stalled = fixture.connect(viewer()).await.unwrap();
     stalled.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 20 })).await;
     for number in 0..5_000 {
-        fixture
-            .events
-            .emit(number, ClusterEventKind::Faults { what: "something that takes some room in the pipe".into() });
+        fixture.events.emit(
+            ClusterTime::from_micros(number),
+            ClusterEventKind::Faults { what: "something that takes some room in the pipe".into() },
+        );
     }
     sleep(Duration::from_secs(8)).await;
     let mut end = 0;

@@ -34,6 +34,7 @@ use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
 use crate::session::clock::SessionClock;
 use crate::session::member::{Answered, NodeHandle, NodeRequest};
 use crate::transport::net::BoxFuture;
+use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 
 /// How long a client sleeps before it looks for a leader again, in microseconds of cluster time.
@@ -411,7 +412,7 @@ impl Clients {
         let clock = &self.shared.clock;
         let is_repeatable = matches!(request, NodeRequest::Read { .. } | NodeRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
-        let every = Duration::from_micros(clock.real_us(LOOK_AGAIN_US));
+        let every = clock.to_real(ClusterDuration::from_micros(LOOK_AGAIN_US));
         let silent = |why: String| Err(RequestError { maybe_acted: true, why });
         let mut asked = handle.send(request.clone(), None);
         loop {

@@ -66,6 +66,7 @@ use crate::node::driver::HaltReason;
 use crate::node::meters::Rate;
 use crate::raft::{Epoch, Index, NodeId, Ticks};
 use crate::transport::address::is_loopback;
+use crate::transport::time::ClusterDuration;
 use alarms::{AlarmLog, mark_halted};
 use backups::Backups;
 use before::Journals;
@@ -195,7 +196,8 @@ impl Hub {
     pub(crate) fn new(spec: HubSpec, launcher: Box<dyn Launcher>) -> Self {
         let clock = launcher.clock();
         let started = clock.now();
-        let began_unix_us = clock.unix_us().saturating_sub(clock.real_us(clock.cluster_now().0));
+        let uptime = clock.to_real(ClusterDuration::from_micros(clock.cluster_now().0));
+        let began_unix_us = clock.unix_us().saturating_sub(uptime.as_micros() as u64);
         let addresses = launcher.addresses();
         let every_ms = VIEW_EVERY.as_millis() as u32;
         let detail =

@@ -340,7 +340,7 @@ impl Shared {
     fn receive_probe(&self, peer: &Peer, probe: Probe) {
         let is_cut = self.delay_line.lock().rules().is_cut(peer.id, self.spec.node);
         if !is_cut {
-            let now = ClockReading { now_us: self.spec.clock.now_us(), clock_us: self.roster.clock_us() };
+            let now = ClockReading { now_us: self.spec.clock.now().as_micros(), clock_us: self.roster.clock_us() };
             peer.prober().receive(probe, now);
         }
     }
@@ -632,7 +632,7 @@ impl Peers {
     /// Returns the link measurements for each peer that supports probes.
     #[must_use]
     pub fn probed(&self) -> Vec<LinkMeasurements> {
-        let now_us = self.shared().spec.clock.now_us();
+        let now_us = self.shared().spec.clock.now().as_micros();
         let peers = self.shared().roster.all();
         let probed = peers.iter().filter(|peer| peer.supports_probes());
         probed.filter_map(|peer| peer.prober().measurements(peer.id, now_us)).collect()

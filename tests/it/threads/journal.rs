@@ -15,6 +15,7 @@ use raft_tui::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal,
 use raft_tui::server::control::port::EventBus;
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest};
 use raft_tui::transport::net::Tcp;
+use raft_tui::transport::time::ClusterTime;
 
 use crate::support::scripted::{ScriptedNode, welcome};
 use crate::support::served::Served;
@@ -40,10 +41,10 @@ fn ended() -> ClusterEventKind {
 fn run(folder: &Path, what: impl IntoIterator<Item = ClusterEventKind>, ends: bool) {
     let journal = Journal::open(N1, folder).expect("a journal");
     for (at_us, what) in (0..).zip(what) {
-        journal.record(at_us, what, false);
+        journal.record(ClusterTime::from_micros(at_us), what, false);
     }
     if ends {
-        journal.record(99, ended(), true);
+        journal.record(ClusterTime::from_micros(99), ended(), true);
     }
     journal.close();
 }
@@ -118,7 +119,7 @@ fn a_journal_stays_small_and_keeps_the_newest() {
     let note = |number: u64| ClusterEventKind::Note { node: N1, note: format!("{number} {}", "x".repeat(200)) };
     let journal = Journal::open(N1, folder.path()).expect("a journal");
     for number in 0..2 * BYTES_MAX / 300 {
-        journal.record(number, note(number), false);
+        journal.record(ClusterTime::from_micros(number), note(number), false);
         if number % 500 == 0 {
             // The queue is bounded: whoever writes faster than any node loses lines.
             assert!(journal.read().blocking_recv().is_ok());
@@ -138,7 +139,7 @@ fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::create_dir(folder.path().join(FILES[0])).expect("something else has its name");
     let journal = Journal::open(N1, folder.path()).expect("a thread");
-    journal.record(1, started(1), false);
+    journal.record(ClusterTime::from_micros(1), started(1), false);
     assert_eq!(journal.read().blocking_recv().map(|part| part.entries.len()), Ok(0));
     assert!(journal.alarm().is_some_and(|text| text.contains("cannot write")));
     journal.close();
@@ -162,10 +163,10 @@ fn nothing_is_kept_of_clients_commands() {
     events.open_journal(N1, folder.path());
     let command =
         ClusterEventKind::Applied { node: N1, index: Index(8), after: Index(7), command: "SET secret 1".into() };
-    events.emit(1, command);
-    events.emit(2, happened(4, EventKind::Committed { index: Index(8) }));
+    events.emit(ClusterTime::from_micros(1), command);
+    events.emit(ClusterTime::from_micros(2), happened(4, EventKind::Committed { index: Index(8) }));
     events.emit(
-        3,
+        ClusterTime::from_micros(3),
         ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { why: "its disk failed".into() } },
     );
     events.close_journal();

@@ -23,6 +23,7 @@ use crate::transport::Link;
 use crate::transport::clock::{ClockRate, ClusterClock};
 use crate::transport::faults::Rules;
 use crate::transport::mesh::Mesh;
+use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
 
 /// Time between two reports of dropped messages.
@@ -105,7 +106,7 @@ impl Shared {
             let next_us = lock(&self.inner).world.next_us();
             let next = async {
                 match next_us {
-                    Some(at_us) => self.clock.sleep_until(at_us).await,
+                    Some(at_us) => self.clock.sleep_until(ClusterTime::from_micros(at_us)).await,
                     None => std::future::pending().await,
                 }
             };
@@ -226,7 +227,7 @@ impl Inner {
                 self.world.set_disk(*node, host.disk.clone());
             }
         }
-        self.world.run_until(self.clock.now_us());
+        self.world.run_until(self.clock.now().as_micros());
         self.settle();
     }
 
@@ -320,7 +321,7 @@ impl Inner {
 
     fn hear(&mut self, node: NodeId, at_us: u64, what: HostEventKind) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
-        let at_us = host.service.spec.clock.at(at_us);
+        let at = host.service.spec.clock.to_local(ClusterTime::from_micros(at_us));
         match what {
             HostEventKind::Started => {}
             HostEventKind::Crashed => {
@@ -329,10 +330,10 @@ impl Inner {
             }
             HostEventKind::Planned(fault) => self.planned.push((at_us, fault)),
             HostEventKind::Halted(why, trouble) => self.halted(node, why, trouble),
-            HostEventKind::Event(event) => host.service.forward_event(Observed::Event { node, at_us, event }),
+            HostEventKind::Event(event) => host.service.forward_event(Observed::Event { node, at, event }),
             HostEventKind::Applied(index, command) => {
                 let after = host.last_command.replace(index);
-                host.service.forward_event(Observed::Applied { node, at_us, index, after, command });
+                host.service.forward_event(Observed::Applied { node, at, index, after, command });
             }
             HostEventKind::Answered(ticket, outcome) => {
                 host.backups.remove(&ticket);
@@ -371,7 +372,7 @@ impl Inner {
         if let Some(host) = self.hosts.get(&node) {
             let kind = EventKind::Violated { evidence: evidence.to_owned() };
             let event = Event { term, cause: Cause::Tick, kind };
-            host.service.forward_event(Observed::Event { node, at_us: self.clock.now_us(), event });
+            host.service.forward_event(Observed::Event { node, at: self.clock.now(), event });
         }
         let why = format!("the simulation stopped on a safety violation: {evidence}");
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);

@@ -16,6 +16,7 @@ mod hosts;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -50,6 +51,7 @@ use crate::transport::clock::{ClockRate, ClusterClock};
 use crate::transport::faults::Rules;
 use crate::transport::mesh::{Mesh, QUEUE_CAPACITY};
 use crate::transport::net::BoxFuture;
+use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 use hosts::{Host, Inner, Shared};
 
@@ -111,15 +113,15 @@ impl SessionClock for SimulatedClock {
     }
 
     fn cluster_now(&self) -> (u64, bool) {
-        self.clock.read()
+        self.clock.cluster_now()
     }
 
     fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()> {
         SessionClock::cluster_sleep_until(&self.clock, at_us)
     }
 
-    fn real_us(&self, cluster_us: u64) -> u64 {
-        self.clock.real_us(cluster_us)
+    fn to_real(&self, duration: ClusterDuration) -> Duration {
+        self.clock.to_real(duration)
     }
 }
 

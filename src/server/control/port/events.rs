@@ -13,6 +13,7 @@ use crate::model::milestones::{self, JournalPart};
 use crate::raft::NodeId;
 use crate::server::control::journal::Journal;
 use crate::server::control::protocol::FollowDetail;
+use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
 
 /// Broadcasts a node's events to subscribers, and writes the important ones to the on-disk journal.
@@ -47,13 +48,13 @@ impl Default for EventBus {
 
 impl EventBus {
     /// Broadcasts an event to all subscribers without blocking.
-    pub fn emit(&self, at_us: u64, what: ClusterEventKind) {
+    pub fn emit(&self, at: ClusterTime, what: ClusterEventKind) {
         if milestones::is_milestone(&what) {
-            self.write_journal(at_us, what.clone(), false);
+            self.write_journal(at, what.clone(), false);
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
         // Sending fails if there are no subscribers, which is fine.
-        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us, what }));
+        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us: at.as_micros(), what }));
     }
 
     /// Sends the node's state to consoles immediately. Call this after the node has published a
@@ -81,9 +82,9 @@ impl EventBus {
 
     /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
     /// end of the node's run.
-    pub fn write_journal(&self, at_us: u64, what: ClusterEventKind, last: bool) {
+    pub fn write_journal(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
         if let Some(journal) = &*lock(&self.0.journal) {
-            journal.record(at_us, what, last);
+            journal.record(at, what, last);
         }
     }
 

@@ -16,6 +16,7 @@ use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::{Lease, LeaseEnd, LeaseId};
 use crate::server::control::protocol::Fault;
 use crate::transport::faults::Rules;
+use crate::transport::time::ClusterTime;
 use crate::util::text::sanitize_str;
 
 /// The polling interval of the task that expires fault leases and frees old replies. The task wakes
@@ -77,8 +78,8 @@ impl ServerState {
     }
 
     fn emit_fault_event(&self, what: String) {
-        let at_us = self.spec.node.node_state().now_us;
-        self.spec.events.emit(at_us, ClusterEventKind::Faults { what });
+        let now = ClusterTime::from_micros(self.spec.node.node_state().now_us);
+        self.spec.events.emit(now, ClusterEventKind::Faults { what });
     }
 
     /// Returns the union of the current members and the members at startup.

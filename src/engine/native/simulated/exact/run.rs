@@ -24,6 +24,7 @@ use crate::node::driver::HaltReason;
 use crate::raft::{NodeId, Role};
 use crate::session::{ClusterError, Guard, Session};
 use crate::sim::MessageLabel;
+use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 
 /// What happened is taken so often at least: there is room for so much.
@@ -100,7 +101,8 @@ impl Run {
     fn clock(&self) -> (u64, bool) {
         // Its time is that of the runtime.
         let _here = self.runtime.enter();
-        self.shared.clock.read()
+        let (now, is_stopped) = self.shared.clock.read();
+        (now.as_micros(), is_stopped)
     }
 
     /// Asks the cluster; gives the answer if it is known at once.
@@ -188,7 +190,9 @@ impl Run {
         match us.saturating_sub(now_us) {
             0 => 0,
             _ if is_stopped => STEP_MS,
-            left_us => self.shared.clock.real_us(left_us).div_ceil(1_000).max(1),
+            left_us => (self.shared.clock.to_real(ClusterDuration::from_micros(left_us)).as_micros() as u64)
+                .div_ceil(1_000)
+                .max(1),
         }
     }
 
