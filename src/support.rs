@@ -15,10 +15,10 @@ pub(crate) mod node_dirs;
 pub(crate) mod scripted;
 #[path = "../tests/it/support/second_machine.rs"]
 pub(crate) mod second_machine;
-#[path = "../tests/it/support/turmoil_net.rs"]
-pub(crate) mod turmoil_net;
 #[path = "../tests/it/support/trace_checker.rs"]
 pub(crate) mod trace_checker;
+#[path = "../tests/it/support/turmoil_net.rs"]
+pub(crate) mod turmoil_net;
 #[path = "../tests/it/support/views.rs"]
 pub(crate) mod views;
 #[path = "../tests/it/support/wait.rs"]

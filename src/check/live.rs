@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::history::{EncodedCall, HistoryEvent};
 use super::linearizability::window::{ClientWindow, OpenOperation};
 use super::rules::{self, Agreement, CommitTerms, Elections, LastStatus};
-use super::{CheckResult, Property, Violation, broken};
+use super::{CheckResult, Property, Violation, violation};
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 use crate::util::queue_map::QueueMap;
 
@@ -94,7 +94,7 @@ impl SafetyRule {
 
     /// Returns a short description of the rule.
     #[must_use]
-    pub const fn meaning(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
             Self::ElectionSafety => "each term has at most one leader and one vote per voter",
             Self::LeaderAppendOnly => "leaders only append to their logs",
@@ -208,7 +208,7 @@ impl SafetyView {
 pub struct SafetyReport<'a> {
     pub status: &'a Status,
     /// The hash chain of the node's log at selected entries.
-    pub marks: &'a [(LogPosition, Digest)],
+    pub log_hashes: &'a [(LogPosition, Digest)],
     /// The last index that the node acknowledged to a leader, and that leader's term.
     pub acknowledged: Option<LogPosition>,
     /// The time of the report on the node's own clock, in microseconds.
@@ -408,7 +408,7 @@ impl LiveChecker {
                 **other != node && position.role == now.role && position.term == now.term && position.group == now.group
             };
             let result = self.positions.iter().find(is_rival).map_or(Ok(()), |(other, _)| {
-                broken(Property::ElectionSafety, || format!("{other} and {node} both lead term {}", now.term))
+                violation(Property::ElectionSafety, || format!("{other} and {node} both lead term {}", now.term))
             });
             self.record_check(SafetyRule::ElectionSafety, node, result);
         }
@@ -422,7 +422,7 @@ impl LiveChecker {
         self.record_check(
             SafetyRule::Monotonic,
             node,
-            decrease.map_or(Ok(()), |decrease| broken(Property::Monotonic, || decrease)),
+            decrease.map_or(Ok(()), |decrease| violation(Property::Monotonic, || decrease)),
         );
     }
 
@@ -501,7 +501,7 @@ impl LiveChecker {
             .last()
             .or_else(|| (index > status.last.index).then_some(index));
         let result = lost.map_or(Ok(()), |lost| {
-            broken(Property::LeaderCompleteness, || {
+            violation(Property::LeaderCompleteness, || {
                 format!("{} leads term {term} without entry {lost}, which was committed before (§5.4)", status.id)
             })
         });
@@ -511,16 +511,16 @@ impl LiveChecker {
     fn check_log(&mut self, report: &SafetyReport<'_>) {
         let status = report.status;
         let id = status.id;
-        for (entry, chain) in report.marks {
+        for (entry, chain) in report.log_hashes {
             let other = self.chains.record((entry.index, entry.term), *chain, id, Digest::eq);
             let result = other.map_or(Ok(()), |(_, other)| {
-                broken(Property::LogMatching, || {
+                violation(Property::LogMatching, || {
                     format!("{id} and {other} both have the entry {entry}, but their logs differ before it (§5.3)")
                 })
             });
             self.record_check(SafetyRule::LogMatching, id, result);
         }
-        for (entry, chain) in report.marks.iter().filter(|(entry, _)| entry.index <= status.commit) {
+        for (entry, chain) in report.log_hashes.iter().filter(|(entry, _)| entry.index <= status.commit) {
             let reported = (entry.term, *chain);
             let known = self.committed.record(entry.index, reported, id, PartialEq::eq).map(|(known, _)| *known);
             let result = rules::check_same_commit(id, entry.index, reported, known.unwrap_or(reported));
@@ -561,7 +561,7 @@ impl LiveChecker {
             }
         }
         let result = lost.map_or(Ok(()), |(index, term, term_in_log)| {
-            broken(Property::Durability, || {
+            violation(Property::Durability, || {
                 let id = status.id;
                 format!(
                     "entry {index} of term {term} was acknowledged to a client, but {id} has term {term_in_log} at that index"
@@ -586,7 +586,7 @@ impl LiveChecker {
                 self.record_check(SafetyRule::ElectionSafety, node, result);
             }
             EventKind::StateDisputed { index } => {
-                let differs = broken(Property::StateMachineSafety, || {
+                let differs = violation(Property::StateMachineSafety, || {
                     format!("after entry {index}, the state of {node} differs from its leader's (§5.4.3)")
                 });
                 self.record_check(SafetyRule::EqualStates, node, differs);
@@ -722,11 +722,11 @@ const fn no_data_reason(rule: SafetyRule) -> &'static str {
 }
 
 fn halted(node: NodeId, evidence: &str) -> CheckResult {
-    broken(Property::Evidence, || format!("{node} halted: {evidence}"))
+    violation(Property::Evidence, || format!("{node} halted: {evidence}"))
 }
 
 fn states_differ(one: NodeId, other: NodeId, after: Index) -> CheckResult {
-    broken(Property::StateMachineSafety, || {
+    violation(Property::StateMachineSafety, || {
         format!("after entry {after}, {one} and {other} have different states (§5.4.3)")
     })
 }

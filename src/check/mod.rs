@@ -42,7 +42,7 @@ pub struct Violation {
 pub type CheckResult = Result<(), Box<Violation>>;
 
 /// Returns a [`Violation`] of `property` as an error.
-pub fn broken(property: Property, evidence: impl FnOnce() -> String) -> CheckResult {
+pub fn violation(property: Property, evidence: impl FnOnce() -> String) -> CheckResult {
     Err(Box::new(Violation { property, evidence: evidence() }))
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeBounds;
 
-use super::{CheckResult, Property, broken};
+use super::{CheckResult, Property, violation};
 use crate::raft::{Digest, Epoch, HardState, Index, LogPosition, NodeId, Status, Term};
 
 /// A map of facts that all nodes must agree on, such as the entry at a committed index.
@@ -94,7 +94,7 @@ impl LastStatus {
         epoch: Epoch,
     ) -> CheckResult {
         if epoch <= previous_epoch {
-            return broken(Property::Monotonic, || {
+            return violation(Property::Monotonic, || {
                 format!("{id} starts with epoch {epoch} after epoch {previous_epoch}")
             });
         }
@@ -110,7 +110,7 @@ impl LastStatus {
             [("commit index", self.commit, status.commit), ("applied index", self.applied, status.applied)]
         {
             if new < old {
-                return broken(Property::Monotonic, || format!("the {what} of {id} falls from {old} to {new}"));
+                return violation(Property::Monotonic, || format!("the {what} of {id} falls from {old} to {new}"));
             }
         }
         *self = Self { hard_state: status.hard_state, commit: status.commit, applied: status.applied };
@@ -120,12 +120,12 @@ impl LastStatus {
 
 fn check_hard_state(id: NodeId, old: HardState, new: HardState) -> CheckResult {
     if new.current_term < old.current_term {
-        return broken(Property::Monotonic, || {
+        return violation(Property::Monotonic, || {
             format!("the term of {id} falls from {} to {}", old.current_term, new.current_term)
         });
     }
     if new.current_term == old.current_term && old.voted_for.is_some() && new.voted_for != old.voted_for {
-        return broken(Property::Monotonic, || {
+        return violation(Property::Monotonic, || {
             format!(
                 "the vote of {id} in term {} changes from {:?} to {:?}",
                 new.current_term, old.voted_for, new.voted_for
@@ -156,14 +156,14 @@ impl<N: Ord + Clone + Display> Elections<N> {
         if vote == candidate {
             return Ok(());
         }
-        broken(Property::ElectionSafety, || format!("{voter} votes for {vote} and for {candidate} in term {term}"))
+        violation(Property::ElectionSafety, || format!("{voter} votes for {vote} and for {candidate} in term {term}"))
     }
 
     /// Records that `node` won the election for `term`, and checks that the term had no earlier
     /// winner.
     pub(super) fn record_election(&mut self, node: &N, term: Term) -> CheckResult {
         match self.leaders.insert(term, node.clone()) {
-            Some(other) => broken(Property::ElectionSafety, || format!("{other} and {node} both lead term {term}")),
+            Some(other) => violation(Property::ElectionSafety, || format!("{other} and {node} both lead term {term}")),
             None => Ok(()),
         }
     }
@@ -255,12 +255,12 @@ pub(super) fn check_index_order(id: NodeId, status: &Status) -> CheckResult {
     ];
     for (rule, low, high) in ordered {
         if low > high {
-            return broken(Property::Order, || format!("{id}: {rule} does not hold: {low}, {high}"));
+            return violation(Property::Order, || format!("{id}: {rule} does not hold: {low}, {high}"));
         }
     }
     for peer in &status.peers {
         if peer.match_index >= peer.next_index || peer.next_index > last.index.next() {
-            return broken(Property::Order, || {
+            return violation(Property::Order, || {
                 format!(
                     "{id}: {} has match {} and next {}, but the last entry is {last}",
                     peer.id, peer.match_index, peer.next_index
@@ -276,7 +276,7 @@ pub(super) fn check_acknowledgment(node: impl Display, index: u64, durable: u64)
     if index <= durable {
         return Ok(());
     }
-    broken(Property::Promise, || {
+    violation(Property::Promise, || {
         format!("{node} acknowledges entries up to {index}, but only {durable} is durable (§5.3)")
     })
 }
@@ -293,7 +293,7 @@ pub(super) fn check_append_only(
     if last.index >= before.index && current_term.is_none_or(|term| term == before.term) {
         return Ok(());
     }
-    broken(Property::LeaderAppendOnly, || format!("{id} leads, had the entry {before}, and now ends with {last}"))
+    violation(Property::LeaderAppendOnly, || format!("{id} leads, had the entry {before}, and now ends with {last}"))
 }
 
 /// Checks that a write took effect after `floor`, the highest index known to be committed when the
@@ -302,7 +302,7 @@ pub(super) fn check_write_index(label: impl Display, floor: Index, index: Index)
     if index > floor {
         return Ok(());
     }
-    broken(Property::Linearizability, || {
+    violation(Property::Linearizability, || {
         format!("{label} was invoked after {floor} was committed, but took effect at {index}")
     })
 }
@@ -313,7 +313,7 @@ pub(super) fn check_read_index(label: impl Display, floor: Index, index: Index) 
     if index >= floor {
         return Ok(());
     }
-    broken(Property::Linearizability, || {
+    violation(Property::Linearizability, || {
         format!("{label} was invoked after {floor} was committed, but reads at {index}")
     })
 }
@@ -329,7 +329,7 @@ pub(super) fn check_same_commit(
     if entry == known {
         return Ok(());
     }
-    broken(Property::StateMachineSafety, || {
+    violation(Property::StateMachineSafety, || {
         format!("{node} commits {index}@{} where {index}@{} is committed", entry.0, known.0)
     })
 }

@@ -13,7 +13,7 @@ use imbl::OrdMap;
 
 use super::rules::{self, Agreement, CommitTerms, Elections};
 use super::trace::line::ReadLine;
-use super::{CheckResult, Property, broken};
+use super::{CheckResult, Property, violation};
 use crate::raft::{Index, Term};
 use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
@@ -206,7 +206,7 @@ impl TraceChecker {
         else {
             return Ok(());
         };
-        broken(Property::StateMachineSafety, || {
+        violation(Property::StateMachineSafety, || {
             format!(
                 "{name} applies entry {} of term {term}, but {other} applies one of term {} (§5.4.3)",
                 line.i, first.term
@@ -218,7 +218,7 @@ impl TraceChecker {
     fn check_agreement(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         match (line.ev.as_str(), &line.h) {
             ("append", Some(hash)) if self.hashes.record((line.i, line.et), hash.clone(), (), String::eq).is_some() => {
-                return broken(Property::LogMatching, || {
+                return violation(Property::LogMatching, || {
                     format!(
                         "on {name}, entry {} of term {} differs from the same entry on other nodes (§5.3)",
                         line.i, line.et
@@ -227,7 +227,7 @@ impl TraceChecker {
             }
             ("snapshot", Some(digest)) => {
                 if let Some((_, other)) = self.digests.record(line.i, digest.clone(), name.to_owned(), String::eq) {
-                    return broken(Property::StateMachineSafety, || {
+                    return violation(Property::StateMachineSafety, || {
                         format!("after entry {} the state of {name} differs from that of {other} (§5.4.3)", line.i)
                     });
                 }
@@ -244,7 +244,7 @@ impl TraceChecker {
             for (index, (entry, _)) in self.applied.range(leader.first..) {
                 let is_older = self.committed.term_of(Index(*index)).is_some_and(|term| term.0 < leader.term);
                 if is_older && !leader.log.get(index).is_some_and(|known| known.is_consistent_with(entry)) {
-                    broken(Property::LeaderCompleteness, || {
+                    violation(Property::LeaderCompleteness, || {
                         let node = &leader.node;
                         let term = leader.term;
                         format!("{node} was elected in term {term} without entry {index}, which was committed (§5.4)")
@@ -263,10 +263,12 @@ impl NodeState {
     fn check_boot(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let lost_vote = line.term == self.term && self.vote.is_some() && line.vote != self.vote;
         if line.term < self.term || lost_vote {
-            return broken(Property::Durability, || format!("{name} starts and has forgotten its term or vote (§5.2)"));
+            return violation(Property::Durability, || {
+                format!("{name} starts and has forgotten its term or vote (§5.2)")
+            });
         }
         if line.last < self.durable && !line.quarantined {
-            return broken(Property::Durability, || {
+            return violation(Property::Durability, || {
                 format!("{name} starts with a log up to {}, but {} was durable (§5.3)", line.last, self.durable)
             });
         }
@@ -299,7 +301,7 @@ impl NodeState {
     fn check_term(&mut self, name: &str, line: &ReadLine) -> CheckResult {
         let is_new = line.term > self.term || (line.term == self.term && self.vote.is_none() && line.r#for.is_some());
         if self.is_log_known && !is_new {
-            return broken(Property::Monotonic, || {
+            return violation(Property::Monotonic, || {
                 format!("{name} was in term {} and goes to {} (§5.1)", self.term, line.term)
             });
         }
@@ -320,13 +322,13 @@ impl NodeState {
 
     fn check_apply(&mut self, name: &str, index: u64, entry: &Entry) -> CheckResult {
         if index != self.applied + 1 || index > self.commit || index > self.durable {
-            return broken(Property::Order, || {
+            return violation(Property::Order, || {
                 let Self { applied, commit, durable, .. } = self;
                 format!("{name} applies entry {index} after {applied}, with {commit} committed and {durable} durable")
             });
         }
         if !self.log.get(&index).is_some_and(|known| known.is_consistent_with(entry)) {
-            return broken(Property::StateMachineSafety, || {
+            return violation(Property::StateMachineSafety, || {
                 format!("{name} applies an entry {index} that differs from the one in its log (§5.3)")
             });
         }
@@ -339,7 +341,7 @@ impl NodeState {
         let last = self.last();
         match line.ev.as_str() {
             "append" if index != last + 1 => {
-                return broken(Property::Order, || format!("{name} appends entry {index} after {last}"));
+                return violation(Property::Order, || format!("{name} appends entry {index} after {last}"));
             }
             "append" => {
                 self.log.insert(index, entry(line));
@@ -347,7 +349,7 @@ impl NodeState {
             "truncate" => {
                 let from = line.from_index().unwrap_or_default();
                 if from <= self.commit {
-                    return broken(Property::CommittedImmutable, || {
+                    return violation(Property::CommittedImmutable, || {
                         format!("{name} removes entries starting at {from}, but {} is committed (§5.3)", self.commit)
                     });
                 }
@@ -355,13 +357,13 @@ impl NodeState {
                 self.durable = self.durable.min(from - 1);
             }
             "durable" | "commit" if index > last => {
-                return broken(Property::Order, || {
+                return violation(Property::Order, || {
                     format!("{name} has entries up to {last}, but reports {index} as {}", line.ev)
                 });
             }
             "durable" => self.durable = self.durable.max(index),
             "commit" if index <= self.commit => {
-                return broken(Property::Monotonic, || {
+                return violation(Property::Monotonic, || {
                     format!("the commit index of {name} goes from {} to {index}", self.commit)
                 });
             }

@@ -110,7 +110,7 @@ impl Exit {
             HaltReason::WrongStore | HaltReason::Removed => Self::WrongIdentity,
             HaltReason::Newer | HaltReason::Settings => Self::Configuration,
             HaltReason::Violation => Self::Broken,
-            HaltReason::OnPurpose => Self::Fine,
+            HaltReason::Injected => Self::Fine,
         }
     }
 
@@ -188,7 +188,7 @@ impl Exit {
             ClusterError::NotOurs { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,
-            ClusterError::Stores(error) => Self::of_trouble(HaltReason::of(error)),
+            ClusterError::Stores(error) => Self::of_trouble(HaltReason::from_storage_error(error)),
             ClusterError::Unreadable { .. } => Self::CorruptData,
             ClusterError::Io { source, .. } => Self::of_io(source),
         }

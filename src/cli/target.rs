@@ -288,7 +288,7 @@ impl ClusterTarget {
         if let Some(name) = name {
             spec.name.clone_from(name);
         }
-        spec.tls = tls_ca.as_deref().map(Tls::trusting).transpose()?.map(Arc::new);
+        spec.tls = tls_ca.as_deref().map(Tls::load_ca_only).transpose()?.map(Arc::new);
         Ok(spec)
     }
 }

@@ -118,7 +118,7 @@ fn of_links(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
     }
     let lossy = links.filter(|(_, link)| link.lost_from.lost > 1).max_by_key(|(_, link)| link.lost_from.lost);
     if let Some((node, link)) = lossy {
-        let (lost, of) = (link.lost_from.lost, link.lost_from.of);
+        let (lost, of) = (link.lost_from.lost, link.lost_from.total);
         let evidence =
             format!("{lost} of the last {of} probes from {} to {node} were lost before the first fault", link.peer);
         all.push(advice("lossy-link", evidence, format!("check the network between {} and {node}", link.peer)));

@@ -172,7 +172,7 @@ impl Ledger {
         let prefix = run_prefix(name, run);
         let mut recorder = Recorder::new();
         let owner = |client| {
-            recorder.client();
+            recorder.add_client();
             Owner { key: key(&prefix, client, 0), generation: 0, uses: 0 }
         };
         let owners = (0..clients).map(owner).collect();
@@ -254,7 +254,7 @@ impl Ledger {
         let keys: Vec<_> = self.keys.keys().cloned().collect();
         let read = |key| {
             // Each by a client of its own: a client has one operation open.
-            let client = self.recorder.client();
+            let client = self.recorder.add_client();
             self.send(client, key, None, now_us, now_us)
         };
         keys.into_iter().filter_map(read).collect()

@@ -549,8 +549,8 @@ fn probes((from, to): (NodeId, NodeId), measured: &Measured) -> Option<ProbeCoun
     Some(ProbeCounts {
         sent: more(|counts| counts.sent),
         arrived: more(|counts| counts.arrived),
-        twice: more(|counts| counts.twice),
-        overtaken: more(|counts| counts.overtaken),
+        duplicated: more(|counts| counts.duplicated),
+        reordered: more(|counts| counts.reordered),
         round_trips: more(|counts| counts.round_trips),
         round_trips_us: more(|counts| counts.round_trips_us),
         message_bytes: more(|counts| counts.message_bytes),
@@ -652,13 +652,13 @@ fn share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measured) -> (bo
         };
         all.sent += counts.sent;
         all.arrived += counts.arrived;
-        all.twice += counts.twice;
-        all.overtaken += counts.overtaken;
+        all.duplicated += counts.duplicated;
+        all.reordered += counts.reordered;
     }
     let (what, met, of, asked) = match rule {
         LinkRule::Loss { per_million } => ("were lost", all.sent.saturating_sub(all.arrived), all.sent, per_million),
-        LinkRule::Duplicate { per_million } => ("arrived twice", all.twice, all.arrived, per_million),
-        LinkRule::Reorder { per_million } => ("were reordered", all.overtaken, all.arrived, per_million),
+        LinkRule::Duplicate { per_million } => ("arrived twice", all.duplicated, all.arrived, per_million),
+        LinkRule::Reorder { per_million } => ("were reordered", all.reordered, all.arrived, per_million),
         LinkRule::Cut { .. } | LinkRule::Delay { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => {
             return (false, "this fault has no percentage to verify".to_owned());
         }

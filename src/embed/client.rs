@@ -116,7 +116,7 @@ impl Client {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
-            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Unknown { why }, .. }) => {
+            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. }) => {
                 Err(SubmitError::Unknown(why.to_string()))
             }
             AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned())),
@@ -181,9 +181,10 @@ pub(super) const fn ticks(timeout: Duration) -> Ticks {
 /// Returns the reason why a request failed, given its reply.
 pub(super) fn failure_reason(answer: &Answer) -> String {
     match answer {
-        Answer::Client { outcome: ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why }, .. } => {
-            why.to_string()
-        }
+        Answer::Client {
+            outcome: ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why },
+            ..
+        } => why.to_string(),
         Answer::Refused { why, .. } | Answer::TimedOut { why } => why.clone(),
         answer => narrate::answer(answer),
     }
@@ -249,7 +250,7 @@ impl ClientBuilder {
             spec.token_file = Some(file.clone());
         }
         if let Some(ca) = &self.tls_ca {
-            spec.tls = Some(Arc::new(Tls::trusting(ca).map_err(|error| connect_error(&error))?));
+            spec.tls = Some(Arc::new(Tls::load_ca_only(ca).map_err(|error| connect_error(&error))?));
         }
         let (session, _) = attach(spec).await.map_err(|error| connect_error(&error))?;
         Ok(Client { session: SessionHandle::take(session) })

@@ -237,7 +237,7 @@ impl ClusterBuilder {
         tokio::spawn(async move {
             while let Some(event) = cluster_events.recv().await {
                 // Sending fails if there are no subscribers, which is fine.
-                let _ = Notification::of(&event).map(|notification| publish.send(notification));
+                let _ = Notification::from_event(&event).map(|notification| publish.send(notification));
             }
         });
         let cluster = Cluster { client: Client { session }, events, listeners, guard };

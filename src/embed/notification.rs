@@ -48,7 +48,7 @@ pub enum NotificationKind {
 impl Notification {
     /// Converts a cluster event to a notification. Returns `None` for events that are never shown
     /// to users.
-    pub(super) fn of(event: &ClusterEvent) -> Option<Self> {
+    pub(super) fn from_event(event: &ClusterEvent) -> Option<Self> {
         let kind = match &event.what {
             ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
                 NotificationKind::Elected { node: node.0, term: event.term.0 }

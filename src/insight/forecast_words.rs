@@ -9,7 +9,7 @@ use crate::model::{
     AtRisk, ClusterView, ExpectedWrites, Forecast, ForecastClaim, Judgement, NodeView, ObservedOutcome, Operation,
     PastForecast, RunState, Score, Undecided, grammar,
 };
-use crate::raft::names;
+use crate::raft::format_node_ids;
 use crate::util::units::duration;
 
 fn interval(least_us: u64, most_us: u64) -> String {
@@ -23,7 +23,7 @@ fn interval(least_us: u64, most_us: u64) -> String {
 /// Who will lead and whether writes will work, in one short sentence.
 #[must_use]
 pub fn forecast_without_times(forecast: &Forecast) -> String {
-    let can_lead = names(&forecast.can_lead);
+    let can_lead = format_node_ids(&forecast.can_lead);
     match (forecast.writes, forecast.can_lead.len()) {
         (ExpectedWrites::GoOn, _) => format!("{can_lead} stays leader, writes continue"),
         (ExpectedWrites::Wait { .. }, 1) => format!("{can_lead} takes over"),
@@ -65,7 +65,7 @@ fn risk(at_risk: &AtRisk) -> String {
 pub fn sentence(view: &ClusterView, forecast: &Forecast) -> String {
     let of = |wanted: &dyn Fn(&NodeView) -> bool| {
         let nodes: Vec<_> = view.nodes.iter().filter(|node| wanted(node)).map(|node| node.id).collect();
-        (!nodes.is_empty()).then(|| names(&nodes))
+        (!nodes.is_empty()).then(|| format_node_ids(&nodes))
     };
     let counts = |node: &NodeView| forecast.can_commit.contains(&node.id);
     let behind = of(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());

@@ -3,7 +3,7 @@
 use super::evidence::{Evidence, Presence};
 use super::reason::Hold;
 use crate::model::{ClusterView, ConnectFailure, NodeView, PeerContact};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 
 pub(super) fn is_lost_by_peers(node: &NodeView) -> bool {
     node.indirect().peers == Some(PeerContact::Lost)
@@ -67,5 +67,5 @@ pub fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
 pub(super) fn note(view: &ClusterView) -> Option<String> {
     let nodes: Vec<_> = view.nodes.iter().filter(|node| is_up_by_peers(view, node)).map(|node| node.id).collect();
     (!nodes.is_empty())
-        .then(|| format!("only the other members confirm {}, which this console cannot ask", names(&nodes)))
+        .then(|| format!("only the other members confirm {}, which this console cannot ask", format_node_ids(&nodes)))
 }

@@ -3,7 +3,7 @@
 use super::evidence::Evidence;
 use super::next_step::NextStep;
 use crate::model::{AlarmKind, ClusterView, NodeView, Repair};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 
 impl Evidence<'_> {
     fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
@@ -52,7 +52,7 @@ impl Evidence<'_> {
             format!(
                 "if you stopped {} for damaged data, clear any alarm and use `raft-tui ctl member replace`. Otherwise start \
                  all members, and remove no member until you know which data is right. To find out",
-                names(&absent)
+                format_node_ids(&absent)
             )
         } else if diverged.is_empty() {
             "remove no member until you know which data is right. To find out".to_owned()
@@ -60,7 +60,7 @@ impl Evidence<'_> {
             format!(
                 "send no clients to {}, back up its data directory, and replace it with `raft-tui ctl member replace`. To \
                  confirm the difference first",
-                names(&diverged)
+                format_node_ids(&diverged)
             )
         };
         let compare = self

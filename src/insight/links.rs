@@ -200,7 +200,7 @@ impl Evidence<'_> {
         // The receiver does not report here, but may have told the sender.
         match self.probed(sender, to) {
             Some((LinkMeasurements { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
-                if lost.lost < lost.of && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
+                if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
             {
                 Reachability::Open { lost: *lost }
             }
@@ -223,7 +223,7 @@ impl Evidence<'_> {
             None if self.reports(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
             None => self.view.nodes.iter().any(|node| {
                 let of_sender = self.probed(node, from).filter(|_| node.id != to);
-                of_sender.is_some_and(|(it, _)| it.lost_from.of >= SHOWN)
+                of_sender.is_some_and(|(it, _)| it.lost_from.total >= SHOWN)
             }),
         };
         has_sent

@@ -102,7 +102,9 @@ pub fn summary(view: &ClusterView) -> String {
     let count = match up(view) {
         Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
         Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
-        None if seen.is_known() => format!("the state of {} is unknown", crate::raft::names(&seen.unknown_members())),
+        None if seen.is_known() => {
+            format!("the state of {} is unknown", crate::raft::format_node_ids(&seen.unknown_members()))
+        }
         None => return sentence(view),
     };
     let leads = match seen.leader() {

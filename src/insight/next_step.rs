@@ -8,7 +8,7 @@ use super::reason::{Hold, Reason};
 use super::upkeep::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
 use crate::model::narrate::safe;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, duration};
 
 /// More lines of evidence than this are counted, not shown.
@@ -98,7 +98,7 @@ impl Evidence<'_> {
             }
             Reason::NoLeader { unheard } if self.is_overdue() && !unheard.is_empty() => Some(NextStep::say(format!(
                 "check on their hosts that {} are running and can reach the other members; this console cannot see that",
-                names(unheard)
+                format_node_ids(unheard)
             ))),
             Reason::NoLeaderUnexplained => Some(NextStep::say(
                 "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
@@ -155,15 +155,16 @@ impl Evidence<'_> {
         if let Some((node, hold)) = first
             && let Some(step) = self.step_for(*node, hold)
         {
-            let others =
-                names(missing.iter().filter(|(other, its)| other != node && its == hold).map(|(other, _)| other));
+            let others = format_node_ids(
+                missing.iter().filter(|(other, its)| other != node && its == hold).map(|(other, _)| other),
+            );
             return if others.is_empty() {
                 step
             } else {
                 NextStep { text: format!("{} (and likewise {others})", step.text), ..step }
             };
         }
-        let nodes = names(&absent);
+        let nodes = format_node_ids(&absent);
         let times_out = |(_, hold): &(NodeId, Hold)| match hold {
             Hold::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
             _ => *hold == Hold::Lost,

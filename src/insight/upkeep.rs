@@ -6,7 +6,7 @@
 use super::evidence::Evidence;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, DatabaseSize, DiskSpace, NodeView, SourceStatus};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, duration, percent, size};
 
 /// From when on a figure is worth a warning.
@@ -189,7 +189,7 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     let sentence = |(source, nodes): (&SourceStatus, Vec<NodeId>)| {
         let SourceStatus { name, provides, missing } = source;
         let why = missing.as_deref().unwrap_or_default();
-        safe(&format!("{name} is missing on {} ({why}); it shows {provides}", names(&nodes)))
+        safe(&format!("{name} is missing on {} ({why}); it shows {provides}", format_node_ids(&nodes)))
     };
     found.into_iter().map(sentence).chain(super::indirect::note(view)).chain(engine_warnings(view)).collect()
 }

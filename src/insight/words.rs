@@ -9,7 +9,7 @@ use super::reason::{Half, Hold, Reason};
 use super::upkeep::database_words;
 use crate::model::{AlarmKind, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, counted, duration, size};
 
 /// More links than this are counted, not named.
@@ -17,7 +17,7 @@ const LINKS_NAMED: usize = 4;
 
 /// What is to be said of nodes that are held up in the same way.
 fn phrase(held: &[&(NodeId, Hold)]) -> String {
-    let names = names(&held.iter().map(|(node, _)| *node).collect::<Vec<_>>());
+    let names = format_node_ids(&held.iter().map(|(node, _)| *node).collect::<Vec<_>>());
     let is_one = held.len() == 1;
     let are = if is_one { "is" } else { "are" };
     let longest = || age(held.iter().map(|(_, hold)| hold.for_us()).max().unwrap_or(0));
@@ -52,7 +52,7 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Link { rule, .. }) => links(&effect(*rule, is_one)),
         Some(Hold::Broken { from, to }) if is_one => format!("{from} cannot reach {to} (no fault injected)"),
         Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = all_apart(held) => {
-            format!("all links between {} are blocked", crate::raft::names(&nodes))
+            format!("all links between {} are blocked", crate::raft::format_node_ids(&nodes))
         }
         Some(Hold::Blocked { from, to }) if is_one => format!("traffic from {from} to {to} is blocked"),
         Some(Hold::Blocked { .. }) => links("are blocked"),
@@ -226,7 +226,7 @@ impl Reason {
     /// The same in so few words that it fits beside a verdict in 80 columns.
     #[must_use]
     pub fn brief(&self) -> String {
-        let nodes = || names(&self.missing().iter().map(|(node, _)| *node).collect::<Vec<_>>());
+        let nodes = || format_node_ids(&self.missing().iter().map(|(node, _)| *node).collect::<Vec<_>>());
         match self {
             Self::ViewLost { .. } => "no node is reporting".into(),
             Self::Refuses { .. } => "an alarm blocks writes".into(),
@@ -270,7 +270,7 @@ impl Reason {
             Self::VotesRefused { candidate, by, .. } => {
                 format!(
                     "no leader, {} refused {candidate}",
-                    names(&by.iter().map(|(node, _)| *node).collect::<Vec<_>>())
+                    format_node_ids(&by.iter().map(|(node, _)| *node).collect::<Vec<_>>())
                 )
             }
             Self::Electing { candidate, pre_vote, votes, needed, .. } => {
@@ -285,7 +285,7 @@ impl Reason {
         match self {
             Self::Electing { candidate, pre_vote, votes, needed, silent } => {
                 f.write_str(&electing(*candidate, *pre_vote, *votes, *needed))?;
-                if silent.is_empty() { Ok(()) } else { write!(f, ", no response from {}", names(silent)) }
+                if silent.is_empty() { Ok(()) } else { write!(f, ", no response from {}", format_node_ids(silent)) }
             }
             Self::VotesRefused { candidate, by, .. } => {
                 let by: Vec<_> = by.iter().map(|(node, why)| format!("{node} ({})", clause(*why))).collect();
@@ -297,7 +297,7 @@ impl Reason {
             Self::VotesLate { missing } => write!(f, "no leader, votes are late or lost: {}", list(missing)),
             Self::NewestAway { newest, last, lack, missing } => {
                 let lacks = if lack.len() == 1 { "lacks" } else { "lack" };
-                let lack = names(lack);
+                let lack = format_node_ids(lack);
                 write!(f, "no leader, {lack} {lacks} entry {last} of {newest}, which cannot lead{}", more(missing))
             }
             Self::NobodyCanWin { missing } => write!(f, "no leader, no node can get a majority: {}", list(missing)),
@@ -309,7 +309,7 @@ impl Reason {
             Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", list(missing)),
             Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
             Self::NoLeader { unheard } if unheard.is_empty() => f.write_str("no leader, an election is due"),
-            Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", names(unheard)),
+            Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", format_node_ids(unheard)),
             _ => self.fmt_entry(f),
         }
     }
@@ -389,7 +389,9 @@ impl Reason {
                 })
             }
             Self::MayFail { spare: 0, critical } if critical.is_empty() => f.write_str("writes are already stalled"),
-            Self::MayFail { spare: 0, critical } => write!(f, "writes stop if any of {} fails", names(critical)),
+            Self::MayFail { spare: 0, critical } => {
+                write!(f, "writes stop if any of {} fails", format_node_ids(critical))
+            }
             Self::MayFail { spare, .. } => {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
@@ -459,11 +461,11 @@ impl fmt::Display for Reason {
                 write!(
                     f,
                     "no leader, and no other member is reachable from {}, which may be waiting for a majority",
-                    names(nodes)
+                    format_node_ids(nodes)
                 )
             }
             Self::Apart { needed, faults, groups, missing } => {
-                let sides = groups.iter().map(names).collect::<Vec<_>>().join(" | ");
+                let sides = groups.iter().map(format_node_ids).collect::<Vec<_>>().join(" | ");
                 let sides = if sides.is_empty() { sides } else { format!("the network is split into {sides}") };
                 let what = [faults.join("; "), sides, list(missing)];
                 let what: Vec<_> = what.into_iter().filter(|part| !part.is_empty()).collect();

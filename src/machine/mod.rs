@@ -27,7 +27,7 @@ pub use bytes::Bytes;
 pub use command_set::{CommandSet, PlainText, ReplyValue};
 pub use replicated::{InSession, ReplicatedState};
 #[doc(hidden)]
-pub use translation::{DescribedReply, ForeignCommands, Translation};
+pub use translation::{DescribedReply, RemoteCommandSet, Translation};
 
 /// The state machine used when none is configured.
 pub type DefaultMachine = kv::KvStore;
@@ -119,12 +119,12 @@ pub fn is_default(commands: &dyn CommandSet) -> bool {
 #[must_use]
 pub fn by_name(name: &str) -> &'static dyn CommandSet {
     let known: [&'static dyn CommandSet; 2] = [default_commands(), &PlainText];
-    known.into_iter().find(|commands| commands.name() == name).unwrap_or(&ForeignCommands)
+    known.into_iter().find(|commands| commands.name() == name).unwrap_or(&RemoteCommandSet)
 }
 
 /// Returns `true` if `commands` is a placeholder that relies on a node for parsing and formatting.
 #[doc(hidden)]
 #[must_use]
 pub fn is_foreign(commands: &dyn CommandSet) -> bool {
-    commands.name() == ForeignCommands.name()
+    commands.name() == RemoteCommandSet.name()
 }

@@ -1,7 +1,7 @@
 //! Remote parsing and formatting for state machines that raft-tui does not include.
 //!
 //! A console attached to a cluster with a custom state machine knows only that machine's name, so
-//! it uses [`ForeignCommands`] in place of the real [`CommandSet`]. Typed text becomes a
+//! it uses [`RemoteCommandSet`] in place of the real [`CommandSet`]. Typed text becomes a
 //! [`Translation`] request, which a node answers with the encoded command. Replies are likewise
 //! sent to a node, which returns a [`DescribedReply`].
 //!
@@ -43,7 +43,7 @@ impl Translation {
         }
     }
 
-    /// Decodes a translation request that was encoded by [`ForeignCommands`].
+    /// Decodes a translation request that was encoded by [`RemoteCommandSet`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes).ok()
@@ -67,15 +67,15 @@ fn encoded(value: &impl Serialize) -> Bytes {
 
 /// A placeholder command set for a state machine that raft-tui does not include.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ForeignCommands;
+pub struct RemoteCommandSet;
 
-impl ForeignCommands {
+impl RemoteCommandSet {
     fn described(reply: &[u8]) -> Option<DescribedReply> {
         codec::decode(reply).ok()
     }
 }
 
-impl CommandSet for ForeignCommands {
+impl CommandSet for RemoteCommandSet {
     fn name(&self) -> &'static str {
         "foreign"
     }

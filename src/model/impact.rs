@@ -13,7 +13,7 @@ use super::node_view::NodeView;
 use super::observation::{ClusterView, Hosting, LinkState};
 use super::operation::{LinkRule, Links, MemberOperation, Operation};
 use super::target::Target;
-use crate::raft::{Configuration, NodeId, TICK_US, Ticks, names};
+use crate::raft::{Configuration, NodeId, TICK_US, Ticks, format_node_ids};
 use crate::transport::clock::ClockRate;
 use crate::transport::faults::Rules;
 use crate::util::units::or_dash;
@@ -309,8 +309,8 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
         ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, or_dash(leader.term)),
         ([], None) => links(&then),
         ([one], Some(leader)) if *one == leader.id => format!("{one}, which leads term {}", or_dash(leader.term)),
-        (hit, _) if then.cut.is_empty() => names(hit),
-        (hit, _) => format!("{}: {}", names(hit), links(&then)),
+        (hit, _) if then.cut.is_empty() => format_node_ids(hit),
+        (hit, _) => format!("{}: {}", format_node_ids(hit), links(&then)),
     };
     let lasts = if matches!(operation, Operation::Pause(_)) {
         "until it is resumed (P)"

@@ -267,12 +267,12 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
             let entry = index.non_zero().map(|index| format!(" at entry {index}")).unwrap_or_default();
             format!("{reply} (read{from}{entry}, after {took})")
         }
-        ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => {
+        ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why } => {
             format!("not applied: {}", safe(&why.to_string()))
         }
         ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
-        ClientOutcome::Unknown { why } => {
+        ClientOutcome::Unknown { reason: why } => {
             format!("outcome unknown, it may still be applied: {}", safe(&why.to_string()))
         }
         ClientOutcome::SessionExpired => format!("unknown: {SESSION_EXPIRED}"),

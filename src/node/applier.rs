@@ -149,8 +149,8 @@ fn outcome_in_session(position: LogPosition, result: InSession) -> (ClientOutcom
         InSession::Applied { command, reply } => return (applied_at(position, reply), Some(command)),
         InSession::Repeated(KeptReply { index, term, reply }) => applied_at(LogPosition::new(index, term), reply),
         InSession::Expired => ClientOutcome::SessionExpired,
-        InSession::Forgotten => ClientOutcome::Unknown { why: "its reply is no longer cached".into() },
-        InSession::TooMany => ClientOutcome::NotApplied { why: "this session has too many pending commands".into() },
+        InSession::Forgotten => ClientOutcome::Unknown { reason: "its reply is no longer cached".into() },
+        InSession::TooMany => ClientOutcome::NotApplied { reason: "this session has too many pending commands".into() },
     };
     (outcome, None)
 }

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 use super::driver::MachineFactory;
-use super::opening::rebuild;
 use super::snapshot_throttle::SnapshotThrottle;
+use super::startup::rebuild;
 use super::{Applier, NodeInput, read_chunk};
 use crate::machine::Frozen;
 use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};

@@ -24,7 +24,7 @@ pub use super::handle::{
     ClientRequest, Ended, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder, Stop,
 };
 use super::meters::Metrics;
-use super::opening::Opened;
+use super::startup::Opened;
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
@@ -209,7 +209,7 @@ enum ExitReason {
 fn job_input(job: JobResult) -> Result<NodeInput, ExitReason> {
     match job {
         JobResult::Input(input) => Ok(input),
-        JobResult::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
+        JobResult::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::from_storage_error(&error))),
         JobResult::Panicked(message) => Err(failed_assertion(&message)),
     }
 }
@@ -410,7 +410,9 @@ impl<A: Responder> Driver<A> {
                 }
                 Ok(NodeInput::Persisted(point))
             }
-            DiskReply::Failed(error) => Err(ExitReason::Halted(error.to_string(), HaltReason::of(&error))),
+            DiskReply::Failed(error) => {
+                Err(ExitReason::Halted(error.to_string(), HaltReason::from_storage_error(&error)))
+            }
             DiskReply::Opened(..) => {
                 Err(ExitReason::Halted("the store was opened twice".into(), HaltReason::Violation))
             }
@@ -430,7 +432,7 @@ impl<A: Responder> Driver<A> {
 
     fn turn(&mut self, now: ClusterTime, inputs: &mut Vec<NodeInput>) -> Result<(), ExitReason> {
         let mut outputs = std::mem::take(&mut self.outputs);
-        self.node.set_excluded(self.link.is_excluded());
+        self.node.set_rejected_by_peer(self.link.is_excluded());
         let node = &mut self.node;
         let is_quick = self.is_quick;
         if let Some(tracer) = &mut self.tracer {
@@ -463,7 +465,7 @@ impl<A: Responder> Driver<A> {
         if let Err(panic) = result {
             return Err(failed_assertion(panic_message(&*panic)));
         }
-        if let Some((message, reason)) = self.node.ended() {
+        if let Some((message, reason)) = self.node.halt_reason() {
             return Err(ExitReason::Halted(message, reason));
         }
         self.has_unreported_changes = true;
@@ -593,12 +595,22 @@ impl<A: Responder> Driver<A> {
         let histograms = self.node.meters().histograms();
         let notes = Arc::clone(&self.notes);
         let alarms = self.alarms(made_at);
-        let present_version = self.node.present_version();
+        let present_version = self.node.required_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
         let tail = if last <= self.reports_tail_until { self.node.tail(last) } else { Vec::new() };
-        let report =
-            Report { status, metrics, facts, tail, histograms, waiting, present_version, notes, alarms, made_at };
+        let report = Report {
+            status,
+            metrics,
+            facts,
+            tail,
+            histograms,
+            waiting,
+            required_version: present_version,
+            notes,
+            alarms,
+            made_at,
+        };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
         // Always store the report, but do not wake subscribers for an idle node's heartbeats.

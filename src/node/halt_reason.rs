@@ -25,21 +25,21 @@ pub enum HaltReason {
     /// The node was removed from its cluster.
     Removed,
     /// A fault that the operator injected.
-    OnPurpose,
+    Injected,
 }
 
 impl HaltReason {
     /// Whether an operator caused the halt deliberately.
     #[must_use]
     pub const fn is_intentional(self) -> bool {
-        matches!(self, Self::OnPurpose | Self::Removed)
+        matches!(self, Self::Injected | Self::Removed)
     }
 
     /// Classifies a storage error.
     #[must_use]
-    pub fn of(error: &StorageError) -> Self {
+    pub fn from_storage_error(error: &StorageError) -> Self {
         match error {
-            StorageError::Injected(_) => Self::OnPurpose,
+            StorageError::Injected(_) => Self::Injected,
             error if error.is_no_space() => Self::NoSpace,
             StorageError::Locked { .. } => Self::Locked,
             StorageError::WrongIdentity { .. } | StorageError::Foreign { .. } | StorageError::Outdated { .. } => {
@@ -72,11 +72,11 @@ mod tests {
     fn disk_full_errors_are_classified_as_no_space() {
         let io = |kind: ErrorKind| StorageError::Io { doing: "writing", path: "fence".into(), source: kind.into() };
         for kind in [ErrorKind::StorageFull, ErrorKind::QuotaExceeded] {
-            assert_eq!(HaltReason::of(&io(kind)), HaltReason::NoSpace);
+            assert_eq!(HaltReason::from_storage_error(&io(kind)), HaltReason::NoSpace);
         }
-        assert_eq!(HaltReason::of(&io(ErrorKind::Other)), HaltReason::Disk);
+        assert_eq!(HaltReason::from_storage_error(&io(ErrorKind::Other)), HaltReason::Disk);
         let checked = StorageError::NoSpace { path: "n1".into(), free_bytes: 100 << 20, needed_bytes: 256 << 20 };
-        assert_eq!(HaltReason::of(&checked), HaltReason::NoSpace);
+        assert_eq!(HaltReason::from_storage_error(&checked), HaltReason::NoSpace);
         let expected = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
         assert_eq!(checked.to_string(), expected);
     }

@@ -81,7 +81,7 @@ pub struct Report {
     /// Number of clients that wait for an outcome.
     pub waiting: usize,
     /// The oldest format version that can read this node's log and state.
-    pub present_version: u16,
+    pub required_version: u16,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
     /// The current disk alarms, one message each.

@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Damages the end of the log in memory. False if the log is empty.
-    pub(crate) fn damage_log(&mut self) -> bool {
-        self.raft.damage_log()
+    pub(crate) fn corrupt_last_entry(&mut self) -> bool {
+        self.raft.corrupt_last_entry()
     }
 }

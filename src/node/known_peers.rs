@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::raft::{Incarnation, NodeId};
-use crate::storage::known::{KnownStore, KnownStores};
+use crate::storage::peer_stores::{PeerStore, PeerStores};
 use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers};
 
-impl KnownPeers for KnownStores {
+impl KnownPeers for PeerStores {
     fn remember(&self, peer: &KnownPeer) -> Result<(), KnownPeerError> {
-        let record = KnownStore { store: peer.store, control: peer.control.clone(), incarnation: peer.incarnation };
+        let record = PeerStore { store: peer.store, control: peer.control.clone(), incarnation: peer.incarnation };
         match Self::remember(self, peer.node, &record) {
             Ok(remembered) if remembered == peer.store => Ok(()),
             Ok(remembered) => Err(KnownPeerError::OtherStore { remembered }),
@@ -18,7 +18,7 @@ impl KnownPeers for KnownStores {
     }
 
     fn list(&self) -> Vec<KnownPeer> {
-        let peer = |(node, KnownStore { store, control, incarnation })| KnownPeer { node, store, control, incarnation };
+        let peer = |(node, PeerStore { store, control, incarnation })| KnownPeer { node, store, control, incarnation };
         Self::list(self).into_iter().map(peer).collect()
     }
 

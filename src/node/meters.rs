@@ -77,7 +77,8 @@ pub struct Metrics {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFacts {
     /// Cumulative hashes of the log up to a few selected entries.
-    pub marks: Vec<(LogPosition, Digest)>,
+    #[serde(rename = "marks")]
+    pub hashes: Vec<(LogPosition, Digest)>,
     /// The highest log index that this node has acknowledged to a leader, paired with that leader's
     /// term.
     pub acknowledged: Option<LogPosition>,

@@ -16,15 +16,15 @@ mod commit_notices;
 mod disk_watch;
 pub mod driver;
 mod failure;
-pub(crate) mod group;
+pub(crate) mod group_commit;
 mod halt_reason;
 mod handle;
 pub(crate) mod inspection;
 mod known_peers;
 pub(crate) mod meters;
-pub(crate) mod opening;
 pub mod recent;
 mod snapshot_throttle;
+pub(crate) mod startup;
 pub(crate) mod store_notes;
 #[cfg(test)]
 mod tests;
@@ -215,11 +215,20 @@ pub enum ClientOutcome {
         uncommitted_bytes: u64,
     },
     /// The command had no effect and never will.
-    NotApplied { why: FailureReason },
+    NotApplied {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
     /// The command may take effect later, or never.
-    Unknown { why: FailureReason },
+    Unknown {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
     /// The read was not answered. It can be repeated, because reads change nothing.
-    ReadFailed { why: FailureReason },
+    ReadFailed {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
     /// The client's session has expired, so the command's outcome is unknown. An earlier attempt
     /// may have been applied, but no retry will be.
     SessionExpired,
@@ -320,7 +329,7 @@ impl Node {
     /// Returns the reason that the node must stop, if its core has halted or it was removed from
     /// the cluster.
     #[must_use]
-    pub fn ended(&self) -> Option<(String, HaltReason)> {
+    pub fn halt_reason(&self) -> Option<(String, HaltReason)> {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), HaltReason::Violation));
         let id = self.raft.id();
         halted.or_else(|| Some((halt_reason::removal_message(id, self.removed_by?), HaltReason::Removed)))
@@ -328,8 +337,8 @@ impl Node {
 
     /// Sets whether a peer has rejected this node's data directory, in which case this node must
     /// not lead. The next call to [`Self::turn`] emits any resulting outputs.
-    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
-        self.raft.set_excluded(is_excluded);
+    pub(crate) fn set_rejected_by_peer(&mut self, is_excluded: bool) {
+        self.raft.set_rejected_by_peer(is_excluded);
     }
 
     /// Returns up to [`TAIL_ENTRIES`] log entries that end at index `last`, skipping any that are
@@ -344,7 +353,7 @@ impl Node {
         let indexes = LogFacts::mark_indexes(status.last.index, status.commit);
         let entries = indexes.filter_map(|index| self.raft.entry(index));
         let marks = entries.map(|entry| (entry.position(), entry.chain)).collect();
-        LogFacts { marks, acknowledged: self.meters.acknowledged }
+        LogFacts { hashes: marks, acknowledged: self.meters.acknowledged }
     }
 
     pub(crate) fn meters(&mut self) -> &mut Meters {
@@ -372,7 +381,7 @@ impl Node {
 
     /// Returns the oldest format version that can read this node's log and state.
     #[must_use]
-    pub fn present_version(&self) -> u16 {
+    pub fn required_version(&self) -> u16 {
         self.raft.present_version()
     }
 
@@ -612,7 +621,7 @@ impl Node {
                     emit(NodeOutput::Frozen(ticket, Box::new(frozen(covers))));
                     ClientOutcome::Value { index, reply: Bytes::new() }
                 }
-                None => ClientOutcome::ReadFailed { why: "the state of this node is being replaced".into() },
+                None => ClientOutcome::ReadFailed { reason: "the state of this node is being replaced".into() },
             };
             self.waiting
                 .on_query_reply(ticket, outcome, &mut |ticket, outcome| emit(NodeOutput::Answer(ticket, outcome)));

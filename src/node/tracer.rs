@@ -46,7 +46,7 @@ impl TraceSink {
 
     /// The sink for one node, the same across restarts.
     #[must_use]
-    pub fn of(&self, node: NodeId) -> NodeSink {
+    pub fn for_node(&self, node: NodeId) -> NodeSink {
         let counters = Arc::clone(self.nodes().entry(node).or_default());
         NodeSink { sink: self.clone(), node, counters }
     }

@@ -81,11 +81,11 @@ impl WaitingClients {
             (Outcome::NotLeader { leader }, _) | (Outcome::ReadAborted { leader }, RequestState::Command(_)) => {
                 ClientOutcome::NotLeader { leader }
             }
-            (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { why: refusal.into() },
-            (Outcome::Unread, _) => ClientOutcome::NotApplied { why: FailureReason::SessionsUnavailable },
+            (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { reason: refusal.into() },
+            (Outcome::Unread, _) => ClientOutcome::NotApplied { reason: FailureReason::SessionsUnavailable },
             (Outcome::TooLong { bytes }, _) => {
-                let why = format!("a command of {bytes} bytes is too long; the limit is {COMMAND_BYTES_MAX}");
-                ClientOutcome::NotApplied { why: why.into() }
+                let reason = format!("a command of {bytes} bytes is too long; the limit is {COMMAND_BYTES_MAX}");
+                ClientOutcome::NotApplied { reason: reason.into() }
             }
             (Outcome::Busy { uncommitted_bytes }, _) => ClientOutcome::Busy { uncommitted_bytes },
             (Outcome::ReadReady(_), RequestState::Query(query)) => {
@@ -94,7 +94,7 @@ impl WaitingClients {
                 return Some(query);
             }
             (Outcome::ReadAborted { .. }, RequestState::Query(_)) => {
-                ClientOutcome::ReadFailed { why: "no leader confirmed the read".into() }
+                ClientOutcome::ReadFailed { reason: "no leader confirmed the read".into() }
             }
             (Outcome::ReadReady(_), RequestState::Command(_))
             | (Outcome::Appended(_), RequestState::Query(_))
@@ -128,7 +128,7 @@ impl WaitingClients {
             );
             match outcome.take_if(|_| is_match) {
                 Some(outcome) => answer(ticket, outcome),
-                None => answer(ticket, ClientOutcome::NotApplied { why: FailureReason::Replaced }),
+                None => answer(ticket, ClientOutcome::NotApplied { reason: FailureReason::Replaced }),
             }
         }
     }
@@ -138,13 +138,13 @@ impl WaitingClients {
     pub(super) fn on_snapshot_installed(&mut self, last: Index, answer: ReplyFn<'_>) {
         while let Some((_, ticket)) = self.commands.pop_first_if(|(index, _), _| index <= last) {
             if self.tickets.remove(ticket).is_some() {
-                let why = "a snapshot from the leader replaced the log in the meantime".into();
+                let reason = "a snapshot from the leader replaced the log in the meantime".into();
                 answer(
                     ticket,
                     mutant!(
                         "snapshot_means_not_applied",
-                        ClientOutcome::Unknown { why },
-                        ClientOutcome::NotApplied { why }
+                        ClientOutcome::Unknown { reason },
+                        ClientOutcome::NotApplied { reason }
                     ),
                 );
             }
@@ -157,7 +157,7 @@ impl WaitingClients {
         while let Some((ticket, (_, state))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match state {
                 RequestState::Command(appended) => {
-                    let why = match appended {
+                    let reason = match appended {
                         Some(position) => {
                             self.commands.remove((position.index, position.term));
                             FailureReason::Unconfirmed
@@ -166,15 +166,15 @@ impl WaitingClients {
                     };
                     mutant!(
                         "timeout_means_not_applied",
-                        ClientOutcome::Unknown { why },
-                        ClientOutcome::NotApplied { why }
+                        ClientOutcome::Unknown { reason },
+                        ClientOutcome::NotApplied { reason }
                     )
                 }
                 RequestState::Query(_) => {
-                    ClientOutcome::ReadFailed { why: "no majority confirmed the leader in time".into() }
+                    ClientOutcome::ReadFailed { reason: "no majority confirmed the leader in time".into() }
                 }
                 RequestState::Machine => {
-                    ClientOutcome::ReadFailed { why: "the state machine did not respond in time".into() }
+                    ClientOutcome::ReadFailed { reason: "the state machine did not respond in time".into() }
                 }
             };
             answer(ticket, outcome);

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::group::{Group, GroupCommitDelay};
+use super::group_commit::{Group, GroupCommitDelay};
 use crate::raft::{Base, Persist, SyncPoint};
 use crate::storage::faulty::{FaultHandle, Sleep};
 use crate::storage::mark::SYNC_INTERVAL;

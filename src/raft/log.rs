@@ -475,7 +475,7 @@ impl Log {
 impl super::Raft {
     /// Flips a bit in the last in-memory entry, so that the simulator can check that corruption is
     /// detected. Returns `false` if there is no such entry.
-    pub(crate) fn damage_log(&mut self) -> bool {
+    pub(crate) fn corrupt_last_entry(&mut self) -> bool {
         let last = self.log.last_entry().map(|entry| entry.index);
         last.map(|index| self.log.modify_entry(index, |entry| entry.chain.0 ^= 1)).is_some()
     }

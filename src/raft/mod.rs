@@ -165,7 +165,8 @@ pub use remembered::Remembered;
 pub use status::{PeerStatus, Role, Status, TermRun};
 pub use transfer::TransferError;
 pub use types::{
-    Digest, Epoch, HardState, Incarnation, Index, LogPosition, NodeId, SyncPoint, TICK_US, Term, Ticket, Ticks, names,
+    Digest, Epoch, HardState, Incarnation, Index, LogPosition, NodeId, SyncPoint, TICK_US, Term, Ticket, Ticks,
+    format_node_ids,
 };
 pub use versions::{LOG_VERSION_SINCE, LogVersion, MEMBERS_SINCE, SESSIONS_SINCE, VERSION};
 

@@ -29,7 +29,7 @@ pub struct Remembered {
 impl Raft {
     /// Records whether a peer has rejected this node because of its data directory. A rejected node
     /// neither leads nor campaigns, even as the only voter.
-    pub(crate) fn set_excluded(&mut self, is_excluded: bool) {
+    pub(crate) fn set_rejected_by_peer(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;
             mutant!("refused_node_keeps_leading", self.step_down(StepDownReason::LostQuorum, None));

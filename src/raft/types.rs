@@ -27,7 +27,7 @@ impl fmt::Display for NodeId {
 /// Formats node IDs as a space-separated list, such as `n1 n3`.
 #[doc(hidden)]
 #[must_use]
-pub fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+pub fn format_node_ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     nodes.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 

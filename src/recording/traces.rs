@@ -200,7 +200,7 @@ impl Cluster {
             _ => None,
         };
         let index = message.entries.last().map(|(index, _)| *index).or(message.r#match).map(Index);
-        let sent = SentMessage { to, kind, says_yes, index, sent_us: line.at_us, due_us };
+        let sent = SentMessage { to, kind, is_success: says_yes, index, sent_us: line.at_us, due_us };
         if let Some(node) = self.nodes.get_mut(&from) {
             node.sent.push(sent);
         }

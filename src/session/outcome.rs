@@ -75,9 +75,9 @@ impl OperationOutcome {
                 Self::ok(reply, commands, Some(position.term), position.index, None)
             }
             ClientOutcome::Value { index, reply } => Self::ok(reply, commands, None, index, node),
-            ClientOutcome::Unknown { why } => Self::Info { code, why: safe(&why.to_string()) },
+            ClientOutcome::Unknown { reason: why } => Self::Info { code, why: safe(&why.to_string()) },
             ClientOutcome::SessionExpired => Self::Info { code, why: narrate::SESSION_EXPIRED.into() },
-            ClientOutcome::NotApplied { why } | ClientOutcome::ReadFailed { why } => {
+            ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why } => {
                 Self::Fail { code, why: safe(&why.to_string()) }
             }
             ClientOutcome::NotLeader { .. } => Self::Fail { code, why: "the node is not the leader".into() },

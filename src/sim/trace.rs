@@ -85,7 +85,7 @@ impl<'a> Trace<'a> {
 
     /// Returns the sink for one node's trace, or `None` if node traces are disabled.
     pub(super) fn node_sink(&self, node: NodeId) -> Option<NodeSink> {
-        self.node_traces.as_ref().map(|traces| traces.nodes.of(node))
+        self.node_traces.as_ref().map(|traces| traces.nodes.for_node(node))
     }
 
     pub(super) fn flush_node_traces(&mut self) {

@@ -497,7 +497,7 @@ impl World<'_> {
         self.hosts[host].trace_halt(&mut self.ctx, reason);
         if self.is_driven() {
             // The external driver decides when to heal the disk and restart the node.
-            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), HaltReason::OnPurpose));
+            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), HaltReason::Injected));
             return self.crash(host, true, None);
         }
         let down_us = 100_000 + self.ctx.timing.below(900_000);
@@ -509,7 +509,7 @@ impl World<'_> {
     /// Stops a node that has learned of its removal, as a real node would. Sometimes restarts it,
     /// as a process supervisor would.
     fn stop_if_removed(&mut self, host: usize) -> CheckResult {
-        let is_removed = |node: &Node| matches!(node.ended(), Some((_, HaltReason::Removed)));
+        let is_removed = |node: &Node| matches!(node.halt_reason(), Some((_, HaltReason::Removed)));
         if self.is_driven() || self.ctx.observer.is_installed || !self.hosts[host].node().is_some_and(is_removed) {
             return Ok(());
         }

@@ -48,7 +48,7 @@ pub struct InitialState {
 /// Returns whether a node can be created at `path`: the directory must be missing, empty, or
 /// contain only leftovers from an interrupted attempt.
 #[must_use]
-pub fn is_free(path: &Path) -> bool {
+pub fn is_unused(path: &Path) -> bool {
     // The term and vote file (`fence`) is moved into place last. If it is still in the staging
     // directory, the move was interrupted, and the files that were already moved are leftovers too.
     let was_moving = path.join(STAGING_DIR).join("fence").exists();
@@ -69,14 +69,14 @@ pub fn is_created_from(path: &Path, origin: &str) -> bool {
 }
 
 /// Creates a node directory that contains `initial`. Fails if `path` already holds data (see
-/// [`is_free`]).
+/// [`is_unused`]).
 pub fn create_node_dir(
     path: &Path,
     identity: &Identity,
     initial: InitialState,
     options: FjallOptions,
 ) -> Result<(), StorageError> {
-    if !is_free(path) {
+    if !is_unused(path) {
         let source = io::Error::new(io::ErrorKind::AlreadyExists, "it is not empty; choose a new directory");
         return Err(StorageError::Io { doing: "creating a node in", path: path.to_owned(), source });
     }
@@ -114,7 +114,7 @@ pub struct NodeDirCopy {
 
 impl NodeDirCopy {
     /// Copies the store in `from` to a subdirectory of `to`. `to` must not hold any data (see
-    /// [`is_free`]).
+    /// [`is_unused`]).
     pub fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
         let source = NodeDir::new(from);
         let lock = source.lock()?;

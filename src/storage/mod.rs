@@ -29,13 +29,13 @@ pub mod files;
 pub mod fjall;
 #[doc(hidden)]
 pub mod founding;
-#[doc(hidden)]
-pub mod known;
 mod log_shape;
 #[doc(hidden)]
 pub mod mark;
 pub mod memory;
 mod node_dir;
+#[doc(hidden)]
+pub mod peer_stores;
 pub(crate) mod preloaded;
 mod records;
 pub(crate) mod side_records;

@@ -88,7 +88,7 @@ impl fmt::Display for Expiry {
 impl Expiry {
     /// Reads the expiry time of a DER certificate. Returns `None` if the bytes cannot be parsed.
     #[must_use]
-    pub fn of(certificate: &[u8]) -> Option<Self> {
+    pub fn from_der(certificate: &[u8]) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(certificate).ok()?;
         let start = certificate.validity().not_before.timestamp();
         let end = certificate.validity().not_after.timestamp();

@@ -12,7 +12,7 @@ use crate::raft::Configuration;
 
 /// Derives a cluster id from the bootstrap settings that all members share.
 #[must_use]
-pub fn of(name: &str, members: &Configuration, chaos: bool) -> u128 {
+pub fn derive(name: &str, members: &Configuration, chaos: bool) -> u128 {
     let ids: Vec<_> = members.voters().iter().flat_map(|node| node.0.to_le_bytes()).collect();
     let members = xxh3_64(&ids) & !1 | u64::from(chaos);
     u128::from(xxh3_64(name.as_bytes())) << 64 | u128::from(members)
@@ -61,24 +61,24 @@ pub const fn difference(one: u128, other: u128) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::{allows_faults, difference, has_name, of, successor};
+    use super::{allows_faults, derive, difference, has_name, successor};
     use crate::raft::Configuration;
 
     #[test]
     fn cluster_id_difference_names_the_mismatched_flag() {
         let three = Configuration::first(3);
-        let id = of("demo", &three, false);
-        assert_eq!(id, of("demo", &Configuration::first(3), false));
+        let id = derive("demo", &three, false);
+        assert_eq!(id, derive("demo", &Configuration::first(3), false));
         assert!(has_name(id, "demo") && !has_name(id, "other"));
-        assert!(difference(id, of("demo", &three, true)).contains("--chaos"));
-        assert!(difference(id, of("demo", &Configuration::first(2), true)).contains("--peers"));
-        assert!(difference(id, of("other", &three, false)).contains("--cluster"));
+        assert!(difference(id, derive("demo", &three, true)).contains("--chaos"));
+        assert!(difference(id, derive("demo", &Configuration::first(2), true)).contains("--peers"));
+        assert!(difference(id, derive("other", &three, false)).contains("--cluster"));
     }
 
     #[test]
     fn restored_cluster_gets_new_id_but_keeps_name_and_chaos_flag() {
         for chaos in [false, true] {
-            let id = of("demo", &Configuration::first(3), chaos);
+            let id = derive("demo", &Configuration::first(3), chaos);
             let next = successor(id, 7);
             assert!(next != id && next != successor(id, 8) && next == successor(id, 7));
             assert!(has_name(next, "demo") && allows_faults(next) == chaos);

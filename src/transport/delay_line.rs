@@ -32,7 +32,7 @@ pub(super) trait Receivers {
 
     /// Returns the wall-clock time in microseconds since 1970, or `None` if all nodes share a
     /// clock.
-    fn clock_us(&self) -> Option<u64>;
+    fn unix_us(&self) -> Option<u64>;
 
     /// Returns the link probes to send now. Links without injected faults are included only if
     /// `probe_all_links` is set.
@@ -112,7 +112,7 @@ impl<R: Receivers> Traffic<R> {
         let from = envelope.from;
         let to = envelope.to;
         let fate = self.faults.decide_intact(from, to, envelope.message.kind(), now.as_micros());
-        match self.faults.queue(from, to, envelope.message.cost_bytes(), now.as_micros(), fate) {
+        match self.faults.limit_bandwidth(from, to, envelope.message.cost_bytes(), now.as_micros(), fate) {
             Fate::Drop { .. } => {
                 self.record_sent(&envelope, now, None);
                 self.count_drop(&envelope);
@@ -169,14 +169,14 @@ impl<R: Receivers> Traffic<R> {
             self.link(&envelope).in_flight -= 1;
             self.deliver(envelope);
         }
-        let clock_us = self.receivers.clock_us();
+        let clock_us = self.receivers.unix_us();
         while let Some(probe) = self.probes.pop_due(now) {
-            self.receivers.deliver_probe(probe, ClockReading { now_us: now.as_micros(), clock_us });
+            self.receivers.deliver_probe(probe, ClockReading { now_us: now.as_micros(), unix_us: clock_us });
         }
     }
 
     fn send_probes(&mut self, now: ClusterTime, probe_all_links: bool) {
-        let reading = ClockReading { now_us: now.as_micros(), clock_us: self.receivers.clock_us() };
+        let reading = ClockReading { now_us: now.as_micros(), unix_us: self.receivers.unix_us() };
         for probe in self.receivers.probes(reading, self.faults.rules(), probe_all_links) {
             if let Fate::Deliver { due_us, again_us } = self.faults.decide_probe(probe.from, probe.to, now.as_micros())
             {

@@ -283,7 +283,7 @@ impl Rules {
     /// Whether the link from `from` to `to` has a delay, bandwidth, loss, duplication or reordering
     /// rule. Returns false if the link drops every message.
     #[must_use]
-    pub fn disturbs(&self, from: NodeId, to: NodeId) -> bool {
+    pub fn is_degraded(&self, from: NodeId, to: NodeId) -> bool {
         let is_faulty = |link: &LinkFaults| {
             link.delay_us.max(link.jitter_us).max(link.bytes_per_second) > 0
                 || link.loss.max(link.duplicate).max(link.reorder) > 0
@@ -419,7 +419,7 @@ impl Faults {
     }
 
     /// Applies the link's bandwidth limit, delaying a message of `bytes` bytes behind earlier ones.
-    pub(crate) fn queue(&mut self, from: NodeId, to: NodeId, bytes: u64, now_us: u64, fate: Fate) -> Fate {
+    pub(crate) fn limit_bandwidth(&mut self, from: NodeId, to: NodeId, bytes: u64, now_us: u64, fate: Fate) -> Fate {
         let per_second = self.rules.links.get(&(from, to)).map_or(0, |link| link.bytes_per_second);
         let Some(duration_us) = bytes.saturating_mul(1_000_000).checked_div(per_second) else { return fate };
         let busy_until_us = self.busy_until_us.entry((from, to)).or_default();

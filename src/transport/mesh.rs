@@ -52,7 +52,7 @@ impl Receivers for Ports {
         }
     }
 
-    fn clock_us(&self) -> Option<u64> {
+    fn unix_us(&self) -> Option<u64> {
         None
     }
 
@@ -187,7 +187,7 @@ impl Mesh {
 
     /// Returns a node's link measurements for each peer. The list is empty if the node is detached.
     #[must_use]
-    pub fn probed(&self, node: NodeId) -> Vec<LinkMeasurements> {
+    pub fn link_measurements(&self, node: NodeId) -> Vec<LinkMeasurements> {
         let now_us = self.shared.clock.now().as_micros();
         let traffic = self.shared.delay_line.lock();
         let probers = traffic.receivers.get(&node).map(|port| &port.probers);

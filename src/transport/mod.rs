@@ -81,9 +81,11 @@ pub struct Dropped {
     /// Messages dropped because this node was too slow to drain its inbox.
     pub by_inbox: u64,
     /// Messages dropped because the peer was not attached to the network.
-    pub by_death: u64,
+    #[serde(rename = "by_death")]
+    pub by_detach: u64,
     /// Outgoing messages that were too long for a frame, or had the wrong sender id or epoch.
-    pub unfit: u64,
+    #[serde(rename = "unfit")]
+    pub invalid: u64,
     /// Incoming messages whose node ids or epoch did not match the connection's handshake.
     pub forged: u64,
 }

@@ -57,7 +57,8 @@ pub struct Probe {
     pub number: u64,
     /// The sender's wall-clock time in microseconds since 1970, or `None` if both nodes share a
     /// clock.
-    pub clock_us: Option<u64>,
+    #[serde(rename = "clock_us")]
+    pub unix_us: Option<u64>,
     /// An acknowledgement of the probes that traveled in the opposite direction.
     pub received: Option<ReceivedProbes>,
 }
@@ -78,8 +79,8 @@ pub struct ReceivedProbes {
 pub struct ClockReading {
     /// Cluster time in microseconds.
     pub now_us: u64,
-    /// See [`Probe::clock_us`].
-    pub clock_us: Option<u64>,
+    /// See [`Probe::unix_us`].
+    pub unix_us: Option<u64>,
 }
 
 /// How many of the last probes were lost in one direction.
@@ -87,7 +88,8 @@ pub struct ClockReading {
 pub struct ProbeLoss {
     pub lost: u8,
     /// The number of probes in the sample, or 0 if there is no data yet.
-    pub of: u8,
+    #[serde(rename = "of")]
+    pub total: u8,
 }
 
 /// An estimate of how far a peer's clock is ahead of this node's.
@@ -106,9 +108,11 @@ pub struct ProbeCounts {
     pub sent: u64,
     pub arrived: u64,
     /// The number of duplicate probes received.
-    pub twice: u64,
+    #[serde(rename = "twice")]
+    pub duplicated: u64,
     /// The number of probes that arrived out of order.
-    pub overtaken: u64,
+    #[serde(rename = "overtaken")]
+    pub reordered: u64,
     /// The number of round trips measured.
     pub round_trips: u64,
     /// The sum of all measured round-trip times, in microseconds.
@@ -141,7 +145,7 @@ pub struct LinkMeasurements {
 /// Returns the number of probes to send now on a link. A link degraded by injected faults gets a
 /// burst. Any other link gets one probe if `probe_all_links` is set.
 pub(super) fn probes_due(rules: &Rules, from: NodeId, to: NodeId, probe_all_links: bool) -> usize {
-    let is_degraded = rules.disturbs(from, to) || rules.disturbs(to, from);
+    let is_degraded = rules.is_degraded(from, to) || rules.is_degraded(to, from);
     if is_degraded && !rules.is_cut(from, to) { BURST_SIZE } else { usize::from(probe_all_links) }
 }
 
@@ -169,10 +173,10 @@ impl Arrivals {
         }
         let slot = u32::try_from(self.newest - number).ok().and_then(|age| 1_u32.checked_shl(age)).unwrap_or(0);
         if self.arrived_bits & slot != 0 {
-            counts.twice += 1;
+            counts.duplicated += 1;
         } else if number > self.first {
             counts.arrived += 1;
-            counts.overtaken += 1;
+            counts.reordered += 1;
         }
         self.arrived_bits |= slot;
     }
@@ -188,7 +192,7 @@ impl Arrivals {
             .and_then(|newer_count| self.arrived_bits.checked_shl(newer_count))
             .unwrap_or(0);
         let window = (self.newest - self.first + 1).saturating_add(newer_count).min(LOSS_WINDOW);
-        ProbeLoss { lost: (window - u64::from(arrived.count_ones()).min(window)) as u8, of: window as u8 }
+        ProbeLoss { lost: (window - u64::from(arrived.count_ones()).min(window)) as u8, total: window as u8 }
     }
 }
 
@@ -240,7 +244,7 @@ impl Prober {
         // If this node was paused, the missing probes are not the peer's fault.
         let was_paused = now.now_us.saturating_sub(last_us) > 3 * PROBE_INTERVAL_US;
         if self.last_sent == 0 {
-            self.start = now.clock_us.unwrap_or(now.now_us);
+            self.start = now.unix_us.unwrap_or(now.now_us);
         }
         if self.last_sent == 0 || is_cut || was_paused {
             self.due_since_us = now.now_us;
@@ -258,7 +262,7 @@ impl Prober {
             ago_us: now.now_us.saturating_sub(arrivals.newest_at_us),
             lost: arrivals.lost(now.now_us),
         };
-        Probe { start: self.start, number: self.last_sent, clock_us: now.clock_us, received: self.arrivals.map(ack) }
+        Probe { start: self.start, number: self.last_sent, unix_us: now.unix_us, received: self.arrivals.map(ack) }
     }
 
     /// Counts the size of a Raft message received from the peer.
@@ -281,17 +285,17 @@ impl Prober {
         }
         let ack = probe.received.filter(|ack| ack.start == self.start && ack.number <= self.last_sent);
         if let Some(ack) = ack {
-            self.record_round_trip(ack, probe.clock_us, now);
+            self.record_round_trip(ack, probe.unix_us, now);
         } else {
             // The peer has received none of our probes. Count them all as lost, except the newest,
             // which may still be in flight.
             let sent = self.last_sent.saturating_sub(1).min(LOSS_WINDOW) as u8;
-            self.lost_to = ProbeLoss { lost: sent, of: sent };
+            self.lost_to = ProbeLoss { lost: sent, total: sent };
         }
     }
 
     fn record_transit(&mut self, probe: Probe, now: ClockReading) {
-        let Some((theirs, ours)) = probe.clock_us.zip(now.clock_us) else { return };
+        let Some((theirs, ours)) = probe.unix_us.zip(now.unix_us) else { return };
         let transit_us = ours.cast_signed().saturating_sub(theirs.cast_signed());
         // Probes that arrive together were delayed by a single pause, so record only the first.
         if self
@@ -330,7 +334,7 @@ impl Prober {
         self.round_trip_us = Some(round_trip_us);
         self.counts.round_trips += 1;
         self.counts.round_trips_us += round_trip_us;
-        let Some((theirs, ours)) = clock_us.zip(now.clock_us) else { return };
+        let Some((theirs, ours)) = clock_us.zip(now.unix_us) else { return };
         let error_us = round_trip_us / 2;
         let ahead_us = theirs.saturating_add(error_us).cast_signed().saturating_sub(ours.cast_signed());
         let is_old = |at_us: u64| now.now_us.saturating_sub(at_us) > CLOCK_ESTIMATE_TTL_US;
@@ -373,7 +377,7 @@ mod tests {
     }
 
     fn reading(now_us: u64, ahead_us: u64) -> ClockReading {
-        ClockReading { now_us, clock_us: Some(1_000_000 * SECOND + now_us + ahead_us) }
+        ClockReading { now_us, unix_us: Some(1_000_000 * SECOND + now_us + ahead_us) }
     }
 
     impl Pair {
@@ -419,7 +423,7 @@ mod tests {
         assert!((theirs.ahead_us + 5_000_000).unsigned_abs() <= theirs.error_us, "{theirs:?}");
         // The outgoing sample is one probe smaller, because the peer sent its last report before
         // our last probe arrived.
-        assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, of: 10 }, ProbeLoss { lost: 0, of: 9 }));
+        assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, total: 10 }, ProbeLoss { lost: 0, total: 9 }));
     }
 
     #[test]
@@ -427,8 +431,11 @@ mod tests {
         let mut pair = Pair::default();
         pair.run(64, |second| second % 4 != 1, |_| true);
         let (one, other) = pair.measure();
-        assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, of: 32 }, ProbeLoss { lost: 8, of: 32 }));
-        assert_eq!((other.lost_from, other.lost_to), (ProbeLoss { lost: 8, of: 32 }, ProbeLoss { lost: 0, of: 32 }));
+        assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, total: 32 }, ProbeLoss { lost: 8, total: 32 }));
+        assert_eq!(
+            (other.lost_from, other.lost_to),
+            (ProbeLoss { lost: 8, total: 32 }, ProbeLoss { lost: 0, total: 32 })
+        );
     }
 
     #[test]
@@ -436,10 +443,10 @@ mod tests {
         let mut prober = Prober::default();
         // Probe 4 is lost, probe 7 overtakes probe 6, and probe 8 arrives twice.
         for number in [1, 2, 3, 5, 7, 6, 8, 8, 9] {
-            prober.receive(Probe { start: 1, number, clock_us: None, received: None }, reading(number, 0));
+            prober.receive(Probe { start: 1, number, unix_us: None, received: None }, reading(number, 0));
         }
         let counts = prober.counts;
-        assert_eq!((counts.sent, counts.arrived, counts.twice, counts.overtaken), (9, 8, 1, 1));
+        assert_eq!((counts.sent, counts.arrived, counts.duplicated, counts.reordered), (9, 8, 1, 1));
     }
 
     #[test]
@@ -447,7 +454,7 @@ mod tests {
         let late = |delay_us: &dyn Fn(u64) -> u64, ahead_us: &dyn Fn(u64) -> u64| {
             let mut prober = Prober::default();
             for number in 1..=16 {
-                let probe = Probe { start: 1, number, clock_us: reading(number * SECOND, 0).clock_us, received: None };
+                let probe = Probe { start: 1, number, unix_us: reading(number * SECOND, 0).unix_us, received: None };
                 prober.receive(probe, reading(number * SECOND + delay_us(number), ahead_us(number)));
             }
             prober.frequent_lateness()
@@ -464,9 +471,9 @@ mod tests {
         pair.run(40, |_| false, |_| true);
         let (one, other) = pair.measure();
         assert!(one.heard_at_us > Some(44 * SECOND), "{one:?}");
-        assert_eq!(one.lost_to, ProbeLoss { lost: 32, of: 32 });
+        assert_eq!(one.lost_to, ProbeLoss { lost: 32, total: 32 });
         assert_eq!(other.heard_at_us, Some(5 * SECOND + DELAYS_US.0));
-        assert_eq!(other.lost_from, ProbeLoss { lost: 32, of: 32 });
+        assert_eq!(other.lost_from, ProbeLoss { lost: 32, total: 32 });
         // A restarted peer that has received no probes reports total loss.
         pair.other = Prober::default();
         pair.run(3, |_| false, |_| true);

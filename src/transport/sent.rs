@@ -16,7 +16,8 @@ pub struct SentMessage {
     pub kind: MessageKind,
     /// Whether this reply grants or accepts the request, or `None` if the message is not a
     /// yes-or-no reply.
-    pub says_yes: Option<bool>,
+    #[serde(rename = "says_yes")]
+    pub is_success: Option<bool>,
     /// The last entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,
     /// The send time, in microseconds of cluster time.
@@ -50,6 +51,6 @@ impl SentMessage {
             | Message::TransferVote { .. }
             | Message::Removed { .. } => (None, None),
         };
-        Self { to: envelope.to, kind: envelope.message.kind(), says_yes, index, sent_us, due_us }
+        Self { to: envelope.to, kind: envelope.message.kind(), is_success: says_yes, index, sent_us, due_us }
     }
 }

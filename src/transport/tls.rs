@@ -51,40 +51,40 @@ pub enum TlsError {
         source: io::Error,
     },
     /// A file does not contain a PEM certificate or key.
-    #[error("{path} has no {wanted} in PEM format: {why}; `raft-tui certs` creates them for development")]
+    #[error("{path} has no {wanted} in PEM format: {reason}; `raft-tui certs` creates them for development")]
     Pem {
         path: PathBuf,
         /// What the file should contain: "certificate" or "private key".
         wanted: &'static str,
-        why: String,
+        reason: String,
     },
     /// The key file's permissions let other users read or change it.
-    #[error("the key {path} {why}")]
+    #[error("the key {path} {reason}")]
     InsecureKey {
         path: PathBuf,
         /// A description of the problem and its remedy.
-        why: &'static str,
+        reason: &'static str,
     },
     /// Certificate and key cannot be used together.
-    #[error("{cert} with {key}: {why}; pass a certificate and its matching key")]
+    #[error("{cert} with {key}: {reason}; pass a certificate and its matching key")]
     KeyMismatch {
         cert: PathBuf,
         key: PathBuf,
         /// The error message from rustls.
-        why: String,
+        reason: String,
     },
     /// Other nodes would not trust the certificate.
-    #[error("{cert} is not valid with {ca}: {why}")]
+    #[error("{cert} is not valid with {ca}: {reason}")]
     Unsigned {
         cert: PathBuf,
         /// The file of the trusted CAs.
         ca: PathBuf,
         /// The verification error and its remedy.
-        why: String,
+        reason: String,
     },
     /// The certificate has a defect that makes it unusable for any node.
-    #[error("{cert} {why}")]
-    Defective { cert: PathBuf, why: &'static str },
+    #[error("{cert} {reason}")]
+    Defective { cert: PathBuf, reason: &'static str },
     /// The certificate belongs to another node.
     #[error(
         "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, but \
@@ -108,11 +108,11 @@ impl TlsError {
 
 /// The certificate that the other side of a connection presented.
 #[derive(Clone, PartialEq, Eq)]
-pub struct PeerName {
+pub struct PeerCertificate {
     certificate: CertificateDer<'static>,
 }
 
-impl PeerName {
+impl PeerCertificate {
     /// Whether the certificate belongs to `node`.
     #[must_use]
     pub fn is(&self, node: NodeId) -> bool {
@@ -122,7 +122,7 @@ impl PeerName {
     }
 }
 
-impl fmt::Debug for PeerName {
+impl fmt::Debug for PeerCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "PeerName(a certificate of {} bytes)", self.certificate.len())
     }
@@ -147,7 +147,7 @@ pub enum CertificateRejection {
 impl CertificateRejection {
     /// Finds out whether a connection failed because of a certificate.
     #[must_use]
-    pub fn of(error: &io::Error) -> Option<Self> {
+    pub fn from_error(error: &io::Error) -> Option<Self> {
         match error.get_ref()?.downcast_ref::<rustls::Error>()? {
             rustls::Error::InvalidCertificate(reason) => Some(Self::Theirs(match reason {
                 CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there",
@@ -237,7 +237,7 @@ impl Tls {
     }
 
     /// Loads only the trusted CAs, for a console. The result can dial but not accept connections.
-    pub fn trusting(ca: &Path) -> Result<Self, TlsError> {
+    pub fn load_ca_only(ca: &Path) -> Result<Self, TlsError> {
         let state = TlsState::trusting(ca)?;
         Ok(Self { files: Files::Console(ca.to_owned()), current: Mutex::new(Arc::new(state)) })
     }
@@ -309,7 +309,7 @@ impl Tls {
     }
 
     /// Accepts another node, which must present a valid certificate.
-    pub async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
+    pub async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerCertificate)> {
         let stream = self.state().acceptors()?.peers.accept(wire).await?;
         let name = peer_name(stream.get_ref().1.peer_certificates())?;
         Ok((Box::new(stream), name))
@@ -328,7 +328,7 @@ impl Tls {
     }
 
     /// Connects to a node, which must present a valid certificate.
-    pub async fn connect(&self, wire: Wire) -> io::Result<(Wire, PeerName)> {
+    pub async fn connect(&self, wire: Wire) -> io::Result<(Wire, PeerCertificate)> {
         let server_name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
         let stream = self.state().connector.connect(server_name, wire).await?;
         let name = peer_name(stream.get_ref().1.peer_certificates())?;
@@ -360,10 +360,10 @@ impl TlsState {
 impl NodeIdentity {
     /// Checks that peers would accept this as the certificate of `node`.
     fn check(&self, files: &NodeFiles, node: NodeId, ignore_validity_period: bool) -> Result<(), TlsError> {
-        let unsigned = |why: &dyn fmt::Display| TlsError::Unsigned {
+        let unsigned = |reason: &dyn fmt::Display| TlsError::Unsigned {
             cert: files.cert.clone(),
             ca: files.ca.clone(),
-            why: why.to_string(),
+            reason: reason.to_string(),
         };
         let first = self.chain.first().ok_or_else(|| unsigned(&"it has no certificate"))?;
         match verify(&self.chain, &self.roots) {
@@ -372,7 +372,7 @@ impl NodeIdentity {
             }
             Ok(()) | Err(_) => {}
         }
-        if (PeerName { certificate: first.clone() }).is(node) {
+        if (PeerCertificate { certificate: first.clone() }).is(node) {
             Ok(())
         } else {
             Err(TlsError::WrongNode { cert: files.cert.clone(), node, names: certificate::dns_names(first) })
@@ -454,14 +454,14 @@ impl FileContents {
         let trusted = parse_certificates(&files.ca, &self.ca)?;
         let roots = Arc::new(root_store(&files.ca, &trusted)?);
         let chain = parse_certificates(&files.cert, &self.cert)?;
-        if let Some(why) = chain.first().and_then(|first| certificate::defect(first)) {
-            return Err(TlsError::Defective { cert: files.cert.clone(), why });
+        if let Some(reason) = chain.first().and_then(|first| certificate::defect(first)) {
+            return Err(TlsError::Defective { cert: files.cert.clone(), reason });
         }
         let private_key = parse_key(&files.key, &self.key)?;
-        let key_mismatch = |why: &dyn fmt::Display| TlsError::KeyMismatch {
+        let key_mismatch = |reason: &dyn fmt::Display| TlsError::KeyMismatch {
             cert: files.cert.clone(),
             key: files.key.clone(),
-            why: why.to_string(),
+            reason: reason.to_string(),
         };
         let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider));
         let required = verifier().build().map_err(|error| key_mismatch(&error))?;
@@ -483,7 +483,7 @@ impl FileContents {
             .with_client_auth_cert(chain.clone(), private_key.clone_key())
             .map_err(|error| key_mismatch(&error))?;
         let acceptors = Acceptors { peers: acceptor(required)?, consoles: acceptor(optional)? };
-        let expiry = |certificate: &CertificateDer<'_>| Expiry::of(certificate);
+        let expiry = |certificate: &CertificateDer<'_>| Expiry::from_der(certificate);
         let has_signed = |ca: &&CertificateDer<'static>| {
             root_store(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
@@ -523,7 +523,7 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
     secrets::read(path).map_err(|error| match error {
         SecretFileError::Io(source) => TlsError::Read { path: path.to_owned(), source },
-        SecretFileError::Insecure(why) => TlsError::InsecureKey { path: path.to_owned(), why },
+        SecretFileError::Insecure(reason) => TlsError::InsecureKey { path: path.to_owned(), reason },
     })
 }
 
@@ -531,7 +531,7 @@ fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError
     PrivateKeyDer::from_pem_slice(pem).map_err(|error| TlsError::Pem {
         path: path.to_owned(),
         wanted: KEY,
-        why: if String::from_utf8_lossy(pem).contains("ENCRYPTED") {
+        reason: if String::from_utf8_lossy(pem).contains("ENCRYPTED") {
             "the key is encrypted, so decrypt it with `openssl pkey` first".to_owned()
         } else if matches!(error, rustls::pki_types::pem::Error::NoItemsFound) {
             missing_pem(pem).to_owned()
@@ -560,8 +560,8 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     input::read(path, input::CREDENTIALS).map_err(|source| TlsError::Read { path: path.to_owned(), source })
 }
 
-fn no_certificate(path: &Path, why: &dyn fmt::Display) -> TlsError {
-    TlsError::Pem { path: path.to_owned(), wanted: CERTIFICATE, why: why.to_string() }
+fn no_certificate(path: &Path, reason: &dyn fmt::Display) -> TlsError {
+    TlsError::Pem { path: path.to_owned(), wanted: CERTIFICATE, reason: reason.to_string() }
 }
 
 fn parse_certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -578,11 +578,11 @@ fn root_store(path: &Path, certificates: &[CertificateDer<'static>]) -> Result<R
     Ok(roots)
 }
 
-fn peer_name(presented: Option<&[CertificateDer<'static>]>) -> io::Result<PeerName> {
+fn peer_name(presented: Option<&[CertificateDer<'static>]>) -> io::Result<PeerCertificate> {
     let first = presented
         .and_then(<[_]>::first)
         .ok_or_else(|| io::Error::other("the other side did not present a certificate"))?;
-    Ok(PeerName { certificate: first.clone() })
+    Ok(PeerCertificate { certificate: first.clone() })
 }
 
 type ClientBuilder = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;

@@ -117,7 +117,7 @@ impl ToldEntries {
             reach(self.on_disk.entry(follower.id).or_default(), has, at_us);
         }
         let known = self.chains.back().map_or(Index::ZERO, |(index, _)| *index);
-        let mut new: Vec<_> = own.facts.marks.iter().map(|(position, chain)| (position.index, *chain)).collect();
+        let mut new: Vec<_> = own.facts.hashes.iter().map(|(position, chain)| (position.index, *chain)).collect();
         new.retain(|(index, _)| *index > known);
         new.sort_unstable_by_key(|(index, _)| *index);
         self.chains.extend(new);

@@ -140,7 +140,7 @@ fn sent(view: &ClusterView) -> impl Iterator<Item = (NodeId, SentMessage)> {
 fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
     message.kind == MessageKind::Heartbeat
         || message.kind == MessageKind::AppendEntriesReply
-            && message.says_yes != Some(false)
+            && message.is_success != Some(false)
             && message.index <= confirmed
 }
 
@@ -152,7 +152,7 @@ fn real_ms(view: &ClusterView, us: u64) -> u64 {
 /// What a message says, in words for people who do not know the protocol.
 #[must_use]
 pub fn meaning(message: &SentMessage) -> String {
-    let says = |yes: &str, no: &str, neither: &str| match message.says_yes {
+    let says = |yes: &str, no: &str, neither: &str| match message.is_success {
         Some(true) => yes.to_owned(),
         Some(false) => no.to_owned(),
         None => neither.to_owned(),
@@ -165,7 +165,7 @@ pub fn meaning(message: &SentMessage) -> String {
         MessageKind::RequestVoteReply => says("you have my vote", "vote denied", "no reply"),
         MessageKind::Heartbeat => "I am the leader".into(),
         MessageKind::AppendEntries => up_to("new entries"),
-        MessageKind::AppendEntriesReply if message.says_yes == Some(true) => up_to("I have all entries"),
+        MessageKind::AppendEntriesReply if message.is_success == Some(true) => up_to("I have all entries"),
         MessageKind::AppendEntriesReply => says("", "I am missing earlier entries", "not now"),
         MessageKind::InstallSnapshot => "a snapshot chunk".into(),
         MessageKind::InstallSnapshotReply => "chunk received".into(),

@@ -88,7 +88,7 @@ pub enum Call {
 impl Call {
     /// Splits a command into its key and the operation on that key.
     #[must_use]
-    pub fn of_command(command: &KvCommand) -> (Bytes, Self) {
+    pub fn from_command(command: &KvCommand) -> (Bytes, Self) {
         match command.clone() {
             KvCommand::Set { key, value } => (key, Self::Set(value)),
             KvCommand::Delete { key } => (key, Self::Del),
@@ -100,7 +100,7 @@ impl Call {
     /// Splits a query into its key and the operation on that key. Returns `None` for LIST, which
     /// reads many keys.
     #[must_use]
-    pub fn of_query(query: &KvQuery) -> Option<(Bytes, Self)> {
+    pub fn from_query(query: &KvQuery) -> Option<(Bytes, Self)> {
         match query {
             KvQuery::Get { key } => Some((key.clone(), Self::Get)),
             KvQuery::List { .. } => None,

@@ -34,7 +34,7 @@ impl Recorder {
     }
 
     /// Adds a client and returns its number, counting from 0.
-    pub fn client(&mut self) -> usize {
+    pub fn add_client(&mut self) -> usize {
         let name = self.next_name();
         self.clients.push(Client { name, open: None });
         self.clients.len() - 1

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::clients::{effect, format_value};
 use super::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
 use crate::check::history::{Call, EncodedCall, HistoryEvent};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::util::text::sanitize;
 
@@ -82,8 +82,8 @@ impl ClientWindow {
     /// Records an invocation. Returns `None` if the call is not a single-key operation.
     pub(in crate::check) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
         let (key, call) = match encoded {
-            EncodedCall::Command(command) => Call::of_command(&KvCommand::decode(command).ok()?),
-            EncodedCall::Query(query) => Call::of_query(&KvQuery::decode(query).ok()?)?,
+            EncodedCall::Command(command) => Call::from_command(&KvCommand::decode(command).ok()?),
+            EncodedCall::Query(query) => Call::from_query(&KvQuery::decode(query).ok()?)?,
         };
         self.clock += 1;
         let is_tracked = self.keys.contains_key(&key) || self.try_make_space(&key);
@@ -162,7 +162,7 @@ impl KeyWindow {
         match search(&operations, STEPS_MAX) {
             SearchResult::Linearizable => Some(Ok(())),
             SearchResult::Undecided => None,
-            SearchResult::Impossible(stuck) => Some(broken(Property::Linearizability, || {
+            SearchResult::Impossible(stuck) => Some(violation(Property::Linearizability, || {
                 let descriptions: Vec<_> =
                     stuck.iter().take(LISTED_OPERATIONS_MAX).map(|stuck| describe(&stuck.effect)).collect();
                 let held = format_value(before.as_ref());

@@ -18,7 +18,7 @@
 //! the checker's own model of the log.
 
 use super::cluster::{ClusterModel, NodeModel};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::raft::event::ProgressMode;
 use crate::raft::{
     Entry, EntryKind, Event, EventKind, FixedLimits, Index, NodeId, Options, PeerStatus, READS_WAITING_MAX, Role,
@@ -83,7 +83,7 @@ impl LogBytes {
         if status.uncommitted_bytes == uncommitted && in_memory.contains(&status.log_bytes) {
             return Ok(());
         }
-        broken(Property::Bounds, || {
+        violation(Property::Bounds, || {
             format!(
                 "{} counts {} bytes in memory and {} uncommitted, but there are {in_memory:?} and {uncommitted}",
                 status.id, status.log_bytes, status.uncommitted_bytes
@@ -244,7 +244,7 @@ impl Usage {
             let messages = peer.in_flight_messages;
             let bytes = peer.in_flight_bytes;
             if messages > bounds.window_messages || bytes > max_bytes {
-                return broken(Property::Bounds, || {
+                return violation(Property::Bounds, || {
                     format!(
                         "{id} has {messages} messages with {bytes} bytes in flight to {}; the limits are {} and {max_bytes}",
                         peer.id, bounds.window_messages
@@ -252,7 +252,7 @@ impl Usage {
                 });
             }
             if peer.mode != ProgressMode::Replicate && (messages, bytes) != (0, 0) {
-                return broken(Property::Bounds, || {
+                return violation(Property::Bounds, || {
                     format!("{id} has {messages} messages in flight to {}, which is not in replicate mode", peer.id)
                 });
             }
@@ -269,7 +269,7 @@ impl Usage {
         let bytes = status.uncommitted_bytes;
         self.previous_uncommitted = Some((term, bytes));
         if (bytes == 0) != (status.commit == status.last.index) {
-            return broken(Property::Bounds, || {
+            return violation(Property::Bounds, || {
                 format!(
                     "{id} reports {bytes} uncommitted bytes with commit index {} and last entry {}",
                     status.commit, status.last
@@ -281,7 +281,7 @@ impl Usage {
         if bytes <= limit {
             return Ok(());
         }
-        broken(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {limit}"))
+        violation(Property::Bounds, || format!("{id} has {bytes} uncommitted bytes; the limit is {limit}"))
     }
 
     /// Checks that a node compacts its log after taking a snapshot. Only a limited number of
@@ -314,7 +314,7 @@ impl Usage {
         if is_log_smaller && (lowest_match < status.snapshot || self.followers_changed) {
             return Ok(());
         }
-        broken(Property::Bounds, || {
+        violation(Property::Bounds, || {
             format!(
                 "{id} keeps {kept} entries with {kept_bytes} bytes behind its snapshot at {}; the limits are {} and {}. Its \
                  followers lack entries after {lowest_match}; the log has {} bytes, the snapshot {}",
@@ -341,7 +341,7 @@ impl Usage {
                     && peer.match_index.max(*previous_match) < before_first
             });
         let Some((peer, _)) = lacking else { return Ok(()) };
-        broken(Property::Bounds, || {
+        violation(Property::Bounds, || {
             format!("{id} has compacted its log up to {before_first}, but {} has only {}", peer.id, peer.match_index)
         })
     }
@@ -370,7 +370,7 @@ impl Usage {
         if may_defer && is_sending_snapshot {
             return Ok(());
         }
-        broken(Property::Bounds, || {
+        violation(Property::Bounds, || {
             format!(
                 "{} has applied {entries} entries with {grown} bytes since its snapshot at {} and does not take another; one \
                  is due after {} entries or {} bytes",
@@ -390,7 +390,7 @@ impl Usage {
             return Ok(());
         }
         if self.previous_uncommitted.is_some() && evicted > evicted_before.max(matched_before).max(bytes.matched) {
-            return broken(Property::Bounds, || format!("{id} evicts entries that a follower lacks"));
+            return violation(Property::Bounds, || format!("{id} evicts entries that a follower lacks"));
         }
         let is_large = self.snapshot_bytes / 4 > bounds.keep_in_memory_bytes;
         let is_exempt = self.previous_uncommitted.is_some()
@@ -400,7 +400,7 @@ impl Usage {
         let held = bytes.applied.saturating_sub(evicted);
         let limit = bounds.keep_in_memory_bytes;
         if is_large && !is_exempt && held > limit + self.largest_entry_bytes {
-            return broken(Property::Bounds, || {
+            return violation(Property::Bounds, || {
                 format!("{id} keeps {held} bytes of applied entries; the limit is {limit}")
             });
         }
@@ -420,5 +420,5 @@ fn check_pending_reads(id: NodeId, status: &Status) -> CheckResult {
     if status.pending_reads <= limit {
         return Ok(());
     }
-    broken(Property::Bounds, || format!("{} reads are waiting on {id}; the limit is {limit}", status.pending_reads))
+    violation(Property::Bounds, || format!("{} reads are waiting on {id}; the limit is {limit}", status.pending_reads))
 }

@@ -7,9 +7,9 @@
 //! log is compared entry by entry with what had been synced to that disk.
 
 use super::cluster::{ClusterModel, LogModel, NodeModel};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
-use crate::raft::{Envelope, Index, LogPosition, Message, NodeId, Recovered, Term, names};
+use crate::raft::{Envelope, Index, LogPosition, Message, NodeId, Recovered, Term, format_node_ids};
 
 /// Checks that everything up to `acknowledged` is on a majority of the disks.
 pub(super) fn check_on_majority(cluster: &ClusterModel, acknowledged: Index) -> CheckResult {
@@ -18,8 +18,8 @@ pub(super) fn check_on_majority(cluster: &ClusterModel, acknowledged: Index) -> 
     if cluster.is_safe_on(&holders) {
         return Ok(());
     }
-    broken(Property::Durability, || {
-        format!("{acknowledged}@{} is committed but only on the disks of [{}]", entry.0, names(&holders))
+    violation(Property::Durability, || {
+        format!("{acknowledged}@{} is committed but only on the disks of [{}]", entry.0, format_node_ids(&holders))
     })
 }
 
@@ -31,7 +31,7 @@ pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered
     // that survived the crash itself.
     let has_all_synced = node.damaged && log.last_index() >= node.synced_index;
     if recovered.quarantine.is_none() && !is_complete && !has_all_synced {
-        return broken(Property::Durability, || {
+        return violation(Property::Durability, || {
             format!(
                 "{id} starts with {}..{} and without quarantine, but its disk had promised {}..{}",
                 log.base().position,
@@ -42,7 +42,7 @@ pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered
         });
     }
     if recovered.quarantine.is_some() && !node.damaged && !node.quarantine_on_disk {
-        return broken(Property::Durability, || {
+        return violation(Property::Durability, || {
             format!(
                 "{id} starts in quarantine although its disk is undamaged: {}",
                 recovered.quarantine.as_deref().unwrap_or_default()
@@ -53,7 +53,9 @@ pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered
     // Only disk damage can alter a stored entry, so undamaged nodes skip this check.
     for entry in recovered.entries.iter().filter(|_| node.damaged) {
         if !entry.continues(chain) {
-            return broken(Property::Detection, || format!("{id} starts with the damaged entry {}", entry.position()));
+            return violation(Property::Detection, || {
+                format!("{id} starts with the damaged entry {}", entry.position())
+            });
         }
         chain = entry.chain;
     }
@@ -62,7 +64,9 @@ pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered
         if let (Some(actual), Some(promised)) = (log.get(index), node.durable.get(index))
             && actual != promised
         {
-            return broken(Property::Durability, || format!("{id} recovers a different entry {index} than it wrote"));
+            return violation(Property::Durability, || {
+                format!("{id} recovers a different entry {index} than it wrote")
+            });
         }
         index = index.next();
     }
@@ -85,7 +89,7 @@ pub(super) fn check_quarantine_exit(cluster: &ClusterModel, id: NodeId, term: Te
     if last >= needed {
         return Ok(());
     }
-    broken(Property::Durability, || {
+    violation(Property::Durability, || {
         format!("{id} leaves quarantine with a log up to {last}, but {needed} was committed before it started")
     })
 }
@@ -146,7 +150,7 @@ pub(super) fn check_message(cluster: &ClusterModel, envelope: &Envelope) -> Chec
 }
 
 fn not_durable(envelope: &Envelope, reason: &str) -> CheckResult {
-    broken(Property::Promise, || format!("`{envelope}` was sent, but {reason}"))
+    violation(Property::Promise, || format!("`{envelope}` was sent, but {reason}"))
 }
 
 fn entry_is_durable(cluster: &ClusterModel, envelope: &Envelope, last: LogPosition) -> CheckResult {

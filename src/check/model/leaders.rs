@@ -18,8 +18,8 @@
 use super::cluster::{ClusterModel, NodeModel};
 use super::members::is_quorum;
 use crate::check::rules::Elections;
-use crate::check::{CheckResult, Property, broken};
-use crate::raft::{Index, NodeId, Role, Status, Term, names};
+use crate::check::{CheckResult, Property, violation};
+use crate::raft::{Index, NodeId, Role, Status, Term, format_node_ids};
 
 /// Records that `node` claims to lead `term`, and checks that it has the votes of a majority.
 pub(super) fn check_election(
@@ -43,8 +43,11 @@ pub(super) fn check_election(
     if is_quorum(members, &voters) && may_lead {
         return Ok(());
     }
-    broken(Property::ElectionSafety, || {
-        format!("{node} leads term {term} with votes from [{}], which is not a majority of {members}", names(&voters))
+    violation(Property::ElectionSafety, || {
+        format!(
+            "{node} leads term {term} with votes from [{}], which is not a majority of {members}",
+            format_node_ids(&voters)
+        )
     })
 }
 
@@ -53,7 +56,7 @@ pub(super) fn check_append_only(node: &NodeModel, id: NodeId, was_leader: bool, 
     // The node led the same term before and after this iteration of its loop, so it was the leader
     // when it truncated its log.
     if was_leader && status.role == Role::Leader && node.leader_term == Some(status.hard_state.current_term) {
-        return broken(Property::LeaderAppendOnly, || {
+        return violation(Property::LeaderAppendOnly, || {
             format!("{id} leads term {} and truncates its log starting at {from}", status.hard_state.current_term)
         });
     }
@@ -83,7 +86,7 @@ fn has_committed(cluster: &ClusterModel, node: NodeId, term: Term, index: Index)
     if cluster.node(node).log.covers(index, entry) {
         return Ok(());
     }
-    broken(Property::LeaderCompleteness, || {
+    violation(Property::LeaderCompleteness, || {
         let actual =
             cluster.node(node).log.get(index).map_or_else(|| "nothing".to_owned(), |(term, _)| format!("term {term}"));
         format!(

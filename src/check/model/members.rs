@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::cluster::{ClusterModel, LogModel};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Configuration, Entry, Index, LogPosition, NodeId, Status, Term};
 
 /// All configurations that any node ever wrote.
@@ -100,7 +100,9 @@ pub(super) fn check_new(cluster: &mut ClusterModel, id: NodeId) -> CheckResult {
         let before = cluster.members_at(log, index.previous());
         let Some(next) = cluster.configurations.written.get(&(index, term)) else { continue };
         let violation = |reason: &str| {
-            broken(Property::Members, || format!("{id} writes `{next}` at {index}@{term} after `{before}`: {reason}"))
+            violation(Property::Members, || {
+                format!("{id} writes `{next}` at {index}@{term} after `{before}`: {reason}")
+            })
         };
         if before.index() > cluster.commit_index() {
             return violation("that one is not committed");
@@ -145,7 +147,7 @@ pub(super) fn check_active(cluster: &ClusterModel, id: NodeId, status: &Status) 
     if node.installing.is_some() || is_joining || status.configuration == *newest {
         return Ok(());
     }
-    broken(Property::Members, || {
+    violation(Property::Members, || {
         format!("{id} uses `{}`, but the newest configuration in its log is `{newest}`", status.configuration)
     })
 }
@@ -156,7 +158,7 @@ pub(super) fn check_snapshot(cluster: &ClusterModel, id: NodeId, last: Index, fo
     if found == expected {
         return Ok(());
     }
-    broken(Property::Snapshots, || {
+    violation(Property::Snapshots, || {
         format!("{id} takes a snapshot at {last} with `{found}`, the members are `{expected}`")
     })
 }
@@ -168,7 +170,7 @@ pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     if id < members.next_id() && !members.is_member(id) {
         return Ok(());
     }
-    broken(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
+    violation(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
 }
 
 /// Checks that, in a cluster of mixed releases, the log contains no entry that a member cannot
@@ -191,7 +193,7 @@ pub(super) fn check_entry_versions(
         let members = cluster.members_at(&cluster.node(id).log, entry.index).after_joint();
         let cannot_read = |node: &NodeId| log_versions.get(node).is_some_and(|supported| *supported < entry.version());
         if let Some(node) = members.members().into_iter().find(cannot_read) {
-            return broken(Property::Versions, || {
+            return violation(Property::Versions, || {
                 let position = entry.position();
                 let version = entry.version();
                 format!(

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::rules::{self, Elections, LastStatus};
-use super::{CheckResult, Property, broken};
+use super::{CheckResult, Property, violation};
 use crate::machine::kv::{KvQuery, KvReply};
 use crate::machine::sessions::SessionLimits;
 use crate::raft::{
@@ -159,7 +159,7 @@ impl Checker {
 
     /// Returns the highest committed index.
     #[must_use]
-    pub fn frontier(&self) -> Index {
+    pub fn commit_index(&self) -> Index {
         self.cluster.commit_index()
     }
 
@@ -259,7 +259,7 @@ impl Checker {
         let node = self.cluster.node_mut(id);
         let before = persist.truncate_from.map(|from| (from, node.log.clone()));
         if let Err(error) = node.log.apply_end(&write) {
-            return broken(Property::Order, || format!("{id}: {error}"));
+            return violation(Property::Order, || format!("{id}: {error}"));
         }
         let received = persist.snapshot.as_ref().filter(|snapshot| snapshot.discard_log);
         node.installing = received.map(|snapshot| snapshot.meta.last.index).or(node.installing);
@@ -314,7 +314,7 @@ impl Checker {
                 Ok(())
             }
             EventKind::Removed { .. } => members::check_removed(&self.cluster, id),
-            EventKind::Violated { evidence } => broken(Property::Evidence, || format!("{id}: {evidence}")),
+            EventKind::Violated { evidence } => violation(Property::Evidence, || format!("{id}: {evidence}")),
             EventKind::Started { .. }
             | EventKind::ElectionTimeout { .. }
             | EventKind::BecamePreCandidate { .. }
@@ -348,7 +348,7 @@ impl Checker {
         if index <= commit {
             return Ok(());
         }
-        broken(Property::Order, || format!("{id} applies {index}, but its commit index is {commit}"))
+        violation(Property::Order, || format!("{id} applies {index}, but its commit index is {commit}"))
     }
 
     fn installed(&mut self, id: NodeId, last: Index) {
@@ -364,14 +364,14 @@ impl Checker {
         let node = self.cluster.node_mut(id);
         let old = std::mem::replace(&mut node.commit, index);
         if index <= old {
-            return broken(Property::Monotonic, || format!("{id} commits {index} after {old}"));
+            return violation(Property::Monotonic, || format!("{id} commits {index} after {old}"));
         }
         let leader_term = node.leader_term.unwrap_or_default();
         let cluster_commit = self.cluster.commit_index();
         let mut next = old.next();
         while next <= index {
             let Some(entry) = self.cluster.node(id).log.get(next) else {
-                return broken(Property::Order, || format!("{id} commits {next}, which its log does not have"));
+                return violation(Property::Order, || format!("{id} commits {next}, which its log does not have"));
             };
             if let Some(known) = self.cluster.committed_at(next) {
                 rules::check_same_commit(id, next, entry, known)?;
@@ -437,7 +437,7 @@ impl Checker {
         let node = self.cluster.node_mut(id);
         for write in std::mem::take(&mut node.deferred_compactions) {
             if let Err(error) = node.log.apply_start(&write) {
-                return broken(Property::Order, || format!("{id}: {error}"));
+                return violation(Property::Order, || format!("{id}: {error}"));
             }
         }
         for (peer, epoch) in std::mem::take(&mut self.restarted_peers) {
@@ -499,7 +499,7 @@ impl Checker {
         let Some(write) = node.pending.pop_front() else { return Ok(()) };
         node.synced_index = node.synced_index.min(write.last_unchanged());
         if let Err(error) = node.durable.apply(&write) {
-            return broken(Property::Order, || format!("{id}: {error}"));
+            return violation(Property::Order, || format!("{id}: {error}"));
         }
         write.hard_state.map_or(Ok(()), |hard_state| self.persist_hard_state(id, hard_state))
     }
@@ -525,7 +525,7 @@ impl Checker {
         if let Some(hard_state) = vote {
             self.persist_hard_state(id, hard_state)?;
         }
-        self.durability()
+        self.check_durability()
     }
 
     /// Records that synced data on the node's disk was damaged.
@@ -534,7 +534,7 @@ impl Checker {
     }
 
     /// Checks that acknowledged writes are on a majority of the disks.
-    pub fn durability(&self) -> CheckResult {
+    pub fn check_durability(&self) -> CheckResult {
         if self.allows_data_loss {
             Ok(())
         } else {
@@ -605,7 +605,7 @@ impl Checker {
     }
 
     /// Records that a client's request ended with an unknown outcome.
-    pub fn unknown(&mut self, operation: u64) {
+    pub fn outcome_unknown(&mut self, operation: u64) {
         self.operations.gave_up(operation);
     }
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::cluster::ClusterModel;
-use crate::check::{CheckResult, Property, Violation, broken, rules};
+use crate::check::{CheckResult, Property, Violation, rules, violation};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::{Index, LogPosition, NodeId};
 
@@ -80,12 +80,12 @@ impl OperationChecker {
         let committed_command =
             known.and_then(|_| cluster.entry(index, term)).and_then(|known| known.command.as_deref());
         if committed_command != Some(command) {
-            return broken(Property::Outcomes, || {
+            return violation(Property::Outcomes, || {
                 format!("operation {operation} was acknowledged at {position}, but its command is not committed there")
             });
         }
         if let Some(other) = self.operation_at_index.insert(index, operation) {
-            return broken(Property::Outcomes, || {
+            return violation(Property::Outcomes, || {
                 format!("operations {other} and {operation} both took effect at {index}")
             });
         }
@@ -105,7 +105,7 @@ impl OperationChecker {
         let floor = self.commit_at_invocation.remove(&operation).unwrap_or_default();
         rules::check_read_index(format_args!("read {operation}"), floor, index)?;
         if index > cluster.commit_index() {
-            return broken(Property::Linearizability, || {
+            return violation(Property::Linearizability, || {
                 format!("read {operation} reads at {index}, but only {} is committed", cluster.commit_index())
             });
         }
@@ -116,7 +116,7 @@ impl OperationChecker {
     pub(super) fn read_late(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         let floor = self.abandoned.remove(&operation).unwrap_or_default();
         if index < floor {
-            return broken(Property::Linearizability, || {
+            return violation(Property::Linearizability, || {
                 format!("read {operation} was invoked after {floor} was committed, but reads at {index}, and late")
             });
         }
@@ -137,7 +137,7 @@ impl OperationChecker {
 fn check_reply(operation: u64, index: Index, expected: Option<&KvReply>, reply: &[u8]) -> CheckResult {
     match (expected, KvReply::decode(reply)) {
         (Some(expected), Ok(actual)) if replies_match(expected, &actual) => Ok(()),
-        (expected, actual) => broken(Property::Linearizability, || {
+        (expected, actual) => violation(Property::Linearizability, || {
             format!("operation {operation} at {index} returned {actual:?}, expected {expected:?}")
         }),
     }
@@ -160,21 +160,25 @@ pub(super) fn check_local_read(
 ) -> CheckResult {
     let cluster_commit = cluster.commit_index();
     if index > cluster_commit {
-        return broken(Property::LocalReads, || {
+        return violation(Property::LocalReads, || {
             format!("{id} reads at {index}, but only {cluster_commit} is committed")
         });
     }
     if index < floor {
-        return broken(Property::LocalReads, || format!("{id} reads at {index} after it has read at {floor}"));
+        return violation(Property::LocalReads, || format!("{id} reads at {index} after it has read at {floor}"));
     }
     let applied = cluster.node(id).applied;
     if index != applied {
-        return broken(Property::LocalReads, || format!("{id} reports a read at {index}, but has applied {applied}"));
+        return violation(Property::LocalReads, || {
+            format!("{id} reports a read at {index}, but has applied {applied}")
+        });
     }
     let expected = operations.expected_reply(index, query);
     match KvReply::decode(reply) {
         Ok(actual) if replies_match(&expected, &actual) => Ok(()),
-        actual => broken(Property::LocalReads, || format!("{id} reads {actual:?} at {index}, expected {expected:?}")),
+        actual => {
+            violation(Property::LocalReads, || format!("{id} reads {actual:?} at {index}, expected {expected:?}"))
+        }
     }
 }
 
@@ -223,7 +227,7 @@ impl Counts {
         if self.committed + self.refused <= self.submitted {
             return Ok(());
         }
-        broken(Property::Outcomes, || {
+        violation(Property::Outcomes, || {
             format!(
                 "the command at {} was submitted {} times, refused {} times and committed {} times",
                 self.committed_at, self.submitted, self.refused, self.committed

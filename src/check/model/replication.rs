@@ -2,9 +2,9 @@
 
 use super::cluster::{ClusterModel, EntryModel, LogModel, NodeModel};
 use super::members::is_quorum;
-use crate::check::{CheckResult, Property, broken, rules};
+use crate::check::{CheckResult, Property, rules, violation};
 use crate::machine::sessions::SessionRequest;
-use crate::raft::{Entry, EntryKind, Epoch, Index, LogPosition, NodeId, Status, TICK_US, Term, names};
+use crate::raft::{Entry, EntryKind, Epoch, Index, LogPosition, NodeId, Status, TICK_US, Term, format_node_ids};
 
 /// The maximum speed of a simulated clock, as a multiple of virtual time.
 const CLOCK_SPEED_MAX: u64 = 2;
@@ -39,7 +39,7 @@ pub(super) fn check_log_matching(
             Some(known) if known.chain == entry.chain => {}
             Some(known) => {
                 let existing = known.chain;
-                return broken(Property::LogMatching, || {
+                return violation(Property::LogMatching, || {
                     format!(
                         "{id} writes {} with chain {}, but the entry exists with chain {existing}",
                         entry.position(),
@@ -80,7 +80,7 @@ fn check_timestamp(id: NodeId, entry: &Entry, before_us: u64, elapsed_us: Option
     if (before_us..=latest_us).contains(&entry.proposed_at_us) {
         return Ok(());
     }
-    broken(Property::Order, || {
+    violation(Property::Order, || {
         let elapsed = elapsed_us.map(|us| format!(", {us} us later")).unwrap_or_default();
         format!("{id} writes {} of {} us after one of {before_us} us{elapsed}", entry.position(), entry.proposed_at_us)
     })
@@ -94,13 +94,13 @@ fn check_timestamp(id: NodeId, entry: &Entry, before_us: u64, elapsed_us: Option
 /// `node` must be the first node to commit `index`.
 pub(super) fn check_commit_quorum(cluster: &ClusterModel, node: NodeId, term: Term, index: Index) -> CheckResult {
     if cluster.node(node).leader_term != Some(term) {
-        return broken(Property::CommitOnQuorum, || {
+        return violation(Property::CommitOnQuorum, || {
             format!("{node} commits {index} in term {term}, which no leader has committed")
         });
     }
     let Some(entry) = cluster.committed_at(index) else { return Ok(()) };
     if entry.0 != term {
-        return broken(Property::CommitOnQuorum, || {
+        return violation(Property::CommitOnQuorum, || {
             format!("{node} leads term {term} and commits {index}@{} by counting (Figure 8)", entry.0)
         });
     }
@@ -113,8 +113,8 @@ pub(super) fn check_commit_quorum(cluster: &ClusterModel, node: NodeId, term: Te
     if is_quorum(at_entry, &holders) || (at_entry.index() < index && is_quorum(latest, &holders)) {
         return Ok(());
     }
-    broken(Property::CommitOnQuorum, || {
-        format!("{node} commits {index}@{term}, which is durable on [{}] only", names(&holders))
+    violation(Property::CommitOnQuorum, || {
+        format!("{node} commits {index}@{term}, which is durable on [{}] only", format_node_ids(&holders))
     })
 }
 
@@ -135,7 +135,7 @@ pub(super) fn check_peer_restart(
     if !is_current || counted <= durable {
         return Ok(());
     }
-    broken(Property::CommitOnQuorum, || {
+    violation(Property::CommitOnQuorum, || {
         format!("{leader} counts the log of {peer} up to {counted}, but it restarted with {durable}")
     })
 }
@@ -156,7 +156,7 @@ pub(super) fn check_truncation(
     let after = &cluster.node(node).log;
     let commit = cluster.node(node).commit;
     if from <= commit && after.get(commit) != before.get(commit) {
-        return broken(Property::CommittedImmutable, || {
+        return violation(Property::CommittedImmutable, || {
             format!("{node} truncates its log starting at {from}, but its commit index is {commit}")
         });
     }
@@ -168,7 +168,7 @@ pub(super) fn check_truncation(
     while index <= before.last_index().min(cluster_commit) {
         let committed = cluster.committed_at(index);
         if before.get(index) == committed && after.get(index) != committed {
-            return broken(Property::CommittedImmutable, || format!("{node} removes the committed entry {index}"));
+            return violation(Property::CommittedImmutable, || format!("{node} removes the committed entry {index}"));
         }
         index = index.next();
     }
@@ -187,7 +187,7 @@ pub(super) fn check_reported_log(node: &NodeModel, id: NodeId, status: &Status) 
         return Ok(());
     }
     if last != node.log.last() || first_index != node.log.base().position.index.next() {
-        return broken(Property::Order, || {
+        return violation(Property::Order, || {
             format!(
                 "{id} reports the log {first_index}..{last}, but has written {}..{}",
                 node.log.base().position.index.next(),
@@ -196,7 +196,7 @@ pub(super) fn check_reported_log(node: &NodeModel, id: NodeId, status: &Status) 
         });
     }
     if durable > node.durable.last_index() {
-        return broken(Property::Promise, || {
+        return violation(Property::Promise, || {
             format!("{id} reports {durable} as durable, but its disk has synced only up to {}", node.durable.last())
         });
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::cluster::EntryModel;
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::KvReply;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::raft::{Index, LogPosition};
@@ -131,14 +131,14 @@ impl SessionModel {
         if !self.open.contains_key(&stamp.session) {
             return Ok(());
         }
-        broken(Property::ExactlyOnce, || format!("session {} is reported as expired, but is open", stamp.session))
+        violation(Property::ExactlyOnce, || format!("session {} is reported as expired, but is open", stamp.session))
     }
 
     /// Verifies a "not applied" reply: the command must not have taken effect at or before the
     /// index `applied`.
     pub(crate) fn check_not_applied(&self, stamp: Stamp, applied: Index) -> CheckResult {
         match self.open.get(&stamp.session).and_then(|session| session.applied_commands.get(&stamp.number)) {
-            Some((index, _)) if *index <= applied => broken(Property::ExactlyOnce, || {
+            Some((index, _)) if *index <= applied => violation(Property::ExactlyOnce, || {
                 format!("{stamp:?} is reported as not applied, but took effect at {index}")
             }),
             _ => Ok(()),
@@ -152,7 +152,7 @@ impl SessionModel {
         if *first == actual {
             return Ok(());
         }
-        broken(Property::ExactlyOnce, || {
+        violation(Property::ExactlyOnce, || {
             format!("operation {operation} got one reply from entry {} and a different one from {position}", first.0)
         })
     }

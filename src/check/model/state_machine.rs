@@ -8,7 +8,7 @@
 //! in order; and after apply, by comparing state machine digests.
 
 use super::cluster::ClusterModel;
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Digest, Index, LogPosition, NodeId};
 
 /// Checks that `command` is committed at `index`, and that no command was skipped since `before`,
@@ -21,12 +21,12 @@ pub(super) fn check_applied(
     command: &[u8],
 ) -> CheckResult {
     if index <= before {
-        return broken(Property::StateMachineSafety, || format!("{node} applies {index} after {before}"));
+        return violation(Property::StateMachineSafety, || format!("{node} applies {index} after {before}"));
     }
     let mut skipped = before.next();
     while skipped < index {
         if committed_command(cluster, skipped).is_some() {
-            return broken(Property::StateMachineSafety, || {
+            return violation(Property::StateMachineSafety, || {
                 format!("{node} applies {index} without {skipped} before it")
             });
         }
@@ -34,10 +34,10 @@ pub(super) fn check_applied(
     }
     match committed_command(cluster, index) {
         Some(known) if known == command => Ok(()),
-        None if is_duplicate(cluster, index) => broken(Property::ExactlyOnce, || {
+        None if is_duplicate(cluster, index) => violation(Property::ExactlyOnce, || {
             format!("{node} applies {index}, whose command was already applied or came too late for its session")
         }),
-        _ => broken(Property::StateMachineSafety, || {
+        _ => violation(Property::StateMachineSafety, || {
             format!("{node} applies a command at {index} that is not committed there")
         }),
     }
@@ -64,7 +64,7 @@ pub(super) fn check_digest(cluster: &mut ClusterModel, node: NodeId, index: Inde
     if known == digest {
         return Ok(());
     }
-    broken(Property::StateMachineSafety, || {
+    violation(Property::StateMachineSafety, || {
         format!("after {index} the state machine of {node} has digest {digest}, another node had {known}")
     })
 }
@@ -82,13 +82,13 @@ pub(super) fn check_snapshot(
     digest: Digest,
 ) -> CheckResult {
     if cluster.committed_at(last.index) != Some((last.term, chain)) {
-        return broken(Property::Snapshots, || {
+        return violation(Property::Snapshots, || {
             format!("{node} has a snapshot at {last}, which is not the committed entry")
         });
     }
     let known = cluster.digests.get(last.index.0 as usize).copied().flatten();
     match known {
-        Some(known) if known != digest => broken(Property::Snapshots, || {
+        Some(known) if known != digest => violation(Property::Snapshots, || {
             format!("{node} has a snapshot at {last} with digest {digest}, but the state machine had {known}")
         }),
         _ => Ok(()),

@@ -38,7 +38,7 @@ impl History {
     /// Records an invocation by the given client, and returns the operation's number.
     fn invoke(&mut self, client: usize, key: &str, call: Call) -> u64 {
         while self.clients <= client {
-            self.recorder.client();
+            self.recorder.add_client();
             self.clients += 1;
         }
         self.t_ns += 1;

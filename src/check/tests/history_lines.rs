@@ -130,10 +130,10 @@ fn error_for_invalid_history_line_is_terminal_safe() {
 fn kv_requests_and_replies_convert_to_history_events() {
     let key = bytes("x");
     let set = KvCommand::Set { key: key.clone(), value: bytes("v") };
-    assert_eq!(Call::of_command(&set), (key.clone(), Call::Set(bytes("v"))));
-    assert_eq!(Call::of_command(&KvCommand::Delete { key: key.clone() }), (key.clone(), Call::Del));
-    assert_eq!(Call::of_query(&KvQuery::Get { key: key.clone() }), Some((key, Call::Get)));
-    assert_eq!(Call::of_query(&KvQuery::List { prefix: Bytes::new(), limit: 1 }), None);
+    assert_eq!(Call::from_command(&set), (key.clone(), Call::Set(bytes("v"))));
+    assert_eq!(Call::from_command(&KvCommand::Delete { key: key.clone() }), (key.clone(), Call::Del));
+    assert_eq!(Call::from_query(&KvQuery::Get { key: key.clone() }), Some((key, Call::Get)));
+    assert_eq!(Call::from_query(&KvQuery::List { prefix: Bytes::new(), limit: 1 }), None);
     let ok = |result| HistoryEvent::Ok { result, term: None, index: None };
     assert_eq!(HistoryEvent::from_reply(&KvReply::Stored, None, None), ok(CallResult::Done));
     assert_eq!(HistoryEvent::from_reply(&KvReply::Deleted(true), None, None), ok(CallResult::Bool(true)));
@@ -151,8 +151,8 @@ fn op_and_client(record: Option<&HistoryRecord>) -> (u64, String) {
 #[test]
 fn recorder_renames_client_after_unknown_outcome() {
     let mut recorder = Recorder::new();
-    let first = recorder.client();
-    let second = recorder.client();
+    let first = recorder.add_client();
+    let second = recorder.add_client();
     let call = |recorder: &mut Recorder, t_ns, client| {
         op_and_client(recorder.invoke(t_ns, client, bytes("x"), Call::Get, None).as_ref())
     };
@@ -174,7 +174,7 @@ fn recorder_renames_client_after_unknown_outcome() {
 #[test]
 fn history_recorder_timestamps_never_decrease() {
     let mut recorder = Recorder::new();
-    let client = recorder.client();
+    let client = recorder.add_client();
     let first = recorder.invoke(10, client, bytes("x"), Call::Get, None).unwrap();
     let end = recorder.end(4, first.op, info()).unwrap();
     assert_eq!((first.t_ns, end.t_ns), (10, 10));

@@ -14,7 +14,7 @@ use crate::support::views;
 /// Returns the node's report from `views::report`, including the log's hash at its last entry.
 fn node(number: u64) -> OwnReport {
     let mut report = views::report(number);
-    report.facts.marks = vec![(report.status.last, Digest(131))];
+    report.facts.hashes = vec![(report.status.last, Digest(131))];
     report
 }
 
@@ -30,7 +30,7 @@ fn other_log(number: u64) -> OwnReport {
     let mut report = node(number);
     report.status.terms = views::runs(&[(97, 5), (104, 6)]);
     report.status.last = LogPosition::new(131, 6);
-    report.facts.marks = vec![(report.status.last, Digest(6))];
+    report.facts.hashes = vec![(report.status.last, Digest(6))];
     report
 }
 
@@ -46,9 +46,14 @@ impl Fixture {
 
     fn receive(&mut self, report: &OwnReport) {
         self.at_us += 1;
-        let marks = report.facts.marks.as_slice();
+        let marks = report.facts.hashes.as_slice();
         let acknowledged = report.facts.acknowledged;
-        self.checker.report(&SafetyReport { status: &report.status, marks, acknowledged, at_us: self.at_us });
+        self.checker.report(&SafetyReport {
+            status: &report.status,
+            log_hashes: marks,
+            acknowledged,
+            at_us: self.at_us,
+        });
     }
 
     fn with_reports(reports: &[OwnReport]) -> Self {
@@ -80,7 +85,7 @@ fn live_checker_detects_violation_of_each_safety_rule() {
             report.status.durable = Index(130);
             report.status.commit = Index(130);
             report.status.applied = Index(130);
-            report.facts.marks.clear();
+            report.facts.hashes.clear();
         })
     };
     let cases = [
@@ -100,7 +105,7 @@ fn live_checker_detects_violation_of_each_safety_rule() {
             vec![
                 node(1),
                 changed(node(2), |report| {
-                    report.facts.marks[0].1 = Digest(0);
+                    report.facts.hashes[0].1 = Digest(0);
                     report.status.commit = Index(120);
                     report.status.applied = Index(120);
                 }),

@@ -151,7 +151,7 @@ fn checker_rejects_commit_not_durable_on_majority() {
         fixture.sync(id).unwrap();
     }
     fixture.commit(1, 1).unwrap();
-    assert_eq!(fixture.checker.frontier(), Index(1));
+    assert_eq!(fixture.checker.commit_index(), Index(1));
 }
 
 #[test]

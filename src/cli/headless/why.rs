@@ -17,7 +17,7 @@ use crate::insight::{self, Explanation, Hold, NextStep};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Operation, Topic};
-use crate::raft::names;
+use crate::raft::format_node_ids;
 use crate::session::Session;
 use crate::session::groups::SurveyResult;
 use crate::session::handle::{SessionHandle, is_reached};
@@ -96,7 +96,7 @@ pub async fn run(
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {
-            let members = names(view.nodes.iter().map(|node| &node.id));
+            let members = format_node_ids(view.nodes.iter().map(|node| &node.id));
             writeln!(err, "there is no `{}` in this cluster; its members are {members}", safe(word))?;
             return Ok(Exit::Failed);
         }

@@ -125,7 +125,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
                 let is_removed = trouble == HaltReason::Removed;
                 say(&if is_removed { format!("raft-tui: {why}") } else { format!("raft-tui: {id} halted: {why}") });
                 // For a process a disk that failed on purpose is a disk that failed.
-                if trouble == HaltReason::OnPurpose { Exit::Io } else { Exit::of_trouble(trouble) }
+                if trouble == HaltReason::Injected { Exit::Io } else { Exit::of_trouble(trouble) }
             }
         })
     });

@@ -71,7 +71,7 @@ impl Api {
                 let found = responses.into_iter().find_map(|response| response.range?.kvs.pop()).map(|pair| pair.value);
                 (header, KvReply::Swapped { swapped: succeeded, current: found })
             }
-            KvCommand::Incr { .. } => return Ok(ClientOutcome::NotApplied { why: COMMANDS.into() }),
+            KvCommand::Incr { .. } => return Ok(ClientOutcome::NotApplied { reason: COMMANDS.into() }),
         };
         Ok(ClientOutcome::Applied {
             position: LogPosition::new(0, header.unwrap_or_default().raft_term),

@@ -2,7 +2,7 @@
 //!
 //! `cluster.toml` is written before any node is formatted, and once more when all have been; below it each node has a folder of
 //! its own. A folder that is somebody else's, in use, or of another cluster is refused and left as it is. `peers` remembers the
-//! stores of the nodes (`storage/known.rs`), so that one that was wiped or rolled back does not come back as if it had promised
+//! stores of the nodes (`storage/peer_stores.rs`), so that one that was wiped or rolled back does not come back as if it had promised
 //! nothing; without `peers`, `cluster.toml` still says that it had a store.
 //!
 //! Kept true: nothing is written before everything has been checked; a node is made once.
@@ -21,7 +21,7 @@ use crate::model::StoredFile;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::session::ClusterError;
 use crate::storage::fjall::{FjallOptions, FjallStorage, Former, node_dir};
-use crate::storage::known::{KnownStore, KnownStores};
+use crate::storage::peer_stores::{PeerStore, PeerStores};
 use crate::storage::{Identity, StorageError, damage};
 use crate::util::input;
 use crate::util::settings::describe_toml_error;
@@ -106,7 +106,7 @@ pub struct Folder {
     pub cluster_id: u128,
     file: Arc<ClusterFile>,
     /// The stores of its nodes, as far as they ran in this process.
-    stores: Arc<KnownStores>,
+    stores: Arc<PeerStores>,
     /// How many nodes it began with.
     nodes: u64,
     /// These were made as processes.
@@ -187,7 +187,7 @@ impl Folder {
             let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
             let (store, epoch) = storage.store();
             // Nobody else starts this folder, so the epoch alone tells an older copy.
-            let met = KnownStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
+            let met = PeerStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
             stores.remember(identity.node, &met)?;
             let made: Vec<_> = stores.list().into_iter().map(|(node, _)| node).collect();
             let noted = file.note_made(&made);
@@ -240,7 +240,7 @@ impl Folder {
                 sanitize_str(&toml.cluster_id)
             ),
         })?;
-        let stores = Arc::new(KnownStores::open(&path)?);
+        let stores = Arc::new(PeerStores::open(&path)?);
         let had_processes = Ports::read(&path)?.is_some_and(|ports| ports.bootstrapped);
         let file = Arc::new(ClusterFile { path: file, toml: Mutex::new(toml) });
         Ok(Self { path, cluster_id, file, stores, nodes, had_processes, _lock: lock, temporary })

@@ -152,7 +152,7 @@ impl Network for Place {
             dropped: Dropped {
                 by_rule: counts.dropped_by_rule,
                 by_queue: counts.dropped_by_queue,
-                by_death: counts.dropped_by_death,
+                by_detach: counts.dropped_by_death,
                 ..Dropped::default()
             },
         };
@@ -160,8 +160,8 @@ impl Network for Place {
         Traffic { peers, malformed: self.places.mesh.damaged(self.node), ..Traffic::default() }
     }
 
-    fn probed(&self) -> Vec<LinkMeasurements> {
-        own::on_clock(&self.clock, self.places.mesh.probed(self.node))
+    fn link_measurements(&self) -> Vec<LinkMeasurements> {
+        own::on_clock(&self.clock, self.places.mesh.link_measurements(self.node))
     }
 
     fn sent(&self) -> Vec<SentMessage> {
@@ -288,7 +288,7 @@ impl Tasks {
                 0
             }),
             dropped: Arc::clone(&service.dropped),
-            trace: self.spec.trace.as_ref().map(|sink| sink.of(id)),
+            trace: self.spec.trace.as_ref().map(|sink| sink.for_node(id)),
             // All run this very program, and the log version is the newest.
             versions: Box::new(BTreeMap::new),
         });

@@ -131,7 +131,7 @@ impl Api {
                 KvReply::Swapped { swapped: old == expected, current: old.clone().filter(|_| old != expected) }
             }
             KvCommand::Incr { .. } => {
-                return Ok(ClientOutcome::NotApplied { why: "INCR is not supported on NATS".into() });
+                return Ok(ClientOutcome::NotApplied { reason: "INCR is not supported on NATS".into() });
             }
         };
         Ok(ClientOutcome::Applied { position: LogPosition::ZERO, reply: reply.encode() })

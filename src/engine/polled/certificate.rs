@@ -35,7 +35,7 @@ pub struct CertificateStatus {
 
 impl ServerCertificate {
     pub(super) fn parse(der: &[u8], lists_host: bool) -> Option<Self> {
-        Some(Self { ends: Expiry::of(der)?, lists_host, issuer: issuer_hash(der)? })
+        Some(Self { ends: Expiry::from_der(der)?, lists_host, issuer: issuer_hash(der)? })
     }
 
     pub(super) fn status(self) -> CertificateStatus {

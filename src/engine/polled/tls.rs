@@ -64,8 +64,11 @@ impl ClientTls {
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let certified = |(cert, key): (&Path, &Path)| {
-            let unfit =
-                |why: rustls::Error| TlsError::KeyMismatch { cert: cert.into(), key: key.into(), why: why.to_string() };
+            let unfit = |why: rustls::Error| TlsError::KeyMismatch {
+                cert: cert.into(),
+                key: key.into(),
+                reason: why.to_string(),
+            };
             let signer = provider.key_provider.load_private_key(tls::read_key(key)?).map_err(unfit)?;
             let certified = CertifiedKey::new(tls::read_certificates(cert)?, signer);
             // Other errors only mean that rustls cannot parse the certificate, as with X.509 version 1. Servers may accept it.

@@ -64,7 +64,7 @@ impl InjectFaults for Relay {
         if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {
             return unsupported(ONLY_CUTS_AND_DELAYS);
         }
-        match self.change(|leases| leases.put(self.session, "console", &fault, 0)) {
+        match self.change(|leases| leases.activate(self.session, "console", &fault, 0)) {
             Ok(_) => done(),
             Err(error) => asked(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
         }

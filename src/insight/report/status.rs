@@ -527,8 +527,8 @@ impl Drops {
             ("queue", sum(|dropped| dropped.by_queue)),
             ("age", sum(|dropped| dropped.by_age)),
             ("inbox", sum(|dropped| dropped.by_inbox)),
-            ("death", sum(|dropped| dropped.by_death)),
-            ("unfit", sum(|dropped| dropped.unfit)),
+            ("death", sum(|dropped| dropped.by_detach)),
+            ("unfit", sum(|dropped| dropped.invalid)),
             ("forged", sum(|dropped| dropped.forged)),
         ];
         Self {

@@ -178,7 +178,7 @@ fn oversized_command_is_rejected_immediately() {
         }
     });
     let why = "a command of 4194305 bytes is too long; the limit is 4194304".into();
-    assert_eq!(answers, [(Ticket(1), ClientOutcome::NotApplied { why })]);
+    assert_eq!(answers, [(Ticket(1), ClientOutcome::NotApplied { reason: why })]);
 }
 
 #[test]

@@ -141,7 +141,7 @@ impl SingleNode {
     fn new(sink: &TraceSink) -> Self {
         let configuration = Configuration::first(1);
         let recovered = Recovered { epoch: Epoch(1), ..Recovered::default() };
-        let tracer = Tracer::boot(sink.of(n(1)), 0, &configuration, &recovered);
+        let tracer = Tracer::boot(sink.for_node(n(1)), 0, &configuration, &recovered);
         let raft = Raft::new(Options::new(n(1), configuration), recovered, 1);
         let node = Node::new(raft, ReplicatedState::new(Box::new(KvStore::default())), 100);
         Self { node, tracer, pending: Vec::new(), now_us: 0 }

@@ -45,13 +45,13 @@ const LINE_BYTES_MAX: u64 = 16 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEntry {
     /// The actor: `name` if authenticated, `~name` if not, or `node` for the node itself.
-    pub who: String,
+    pub actor: String,
     pub address: String,
     /// The access level of the actor's connection.
     pub access: String,
     pub session: u128,
     /// A description of the request or event.
-    pub what: String,
+    pub action: String,
     /// The outcome of the request or event.
     pub result: String,
 }
@@ -148,7 +148,7 @@ impl Audit {
     /// Queues an entry for writing, or counts it as dropped if the queue is full.
     pub fn record(&self, entry: AuditEntry) {
         let Some(entries) = &self.entries else { return };
-        tracing::info!(who = %entry.who, address = %entry.address, result = %entry.result, "audit: {}", entry.what);
+        tracing::info!(who = %entry.actor, address = %entry.address, result = %entry.result, "audit: {}", entry.action);
         if entries.try_send((SystemTime::now(), entry)).is_err() {
             self.missing.fetch_add(1, Ordering::Relaxed);
         }
@@ -222,11 +222,11 @@ impl Log {
             format: 1,
             number: self.number,
             at: utc(at.duration_since(UNIX_EPOCH).unwrap_or_default()),
-            who: sanitize(entry.who),
+            who: sanitize(entry.actor),
             address: sanitize(entry.address),
             access: sanitize(entry.access),
             session: format!("{:032x}", entry.session),
-            what: sanitize(entry.what),
+            what: sanitize(entry.action),
             result: sanitize(entry.result),
             missing,
             before: format!("{:032x}", self.before),

@@ -231,7 +231,7 @@ impl ConnectionTask {
             let (wire, certified) = match tls.connect(wire).await {
                 Ok(connected) => connected,
                 Err(error) => {
-                    let Some(CertificateRejection::Theirs(why)) = CertificateRejection::of(&error) else {
+                    let Some(CertificateRejection::Theirs(why)) = CertificateRejection::from_error(&error) else {
                         return Err(io(error));
                     };
                     // The CA may have been rotated since startup, so reload it for the next

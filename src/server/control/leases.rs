@@ -47,7 +47,7 @@ pub type LeaseId = (u128, u64);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
     /// The fault's owner: `name` if authenticated, or `~name` if not.
-    pub by: String,
+    pub owner: String,
     /// The fault in command syntax, sanitized for display.
     pub text: String,
     /// The order in which leases were created. Later leases override earlier ones.
@@ -136,7 +136,7 @@ impl Leases {
 
     /// Activates a fault, replacing the session's fault with the same number. Returns true if a
     /// fault was replaced.
-    pub fn put(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
+    pub fn activate(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
         let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
             return Err(LeaseError::InvalidTtl);
@@ -170,7 +170,7 @@ impl Leases {
         }
         self.sequence += 1;
         let lease = Lease {
-            by: by.to_owned(),
+            owner: by.to_owned(),
             text: sanitize_str(text),
             // A renewed lease keeps its sequence number, so that it does not override later faults.
             sequence: self.live.get(&(session, *number)).map_or(self.sequence, |lease| lease.sequence),
@@ -294,7 +294,7 @@ impl Leases {
         let mut views: Vec<_> = self.live.iter().collect();
         views.sort_by_key(|(_, lease)| lease.sequence);
         let view = |((session, number), lease): (&LeaseId, &Lease)| FaultView {
-            by: lease.by.clone(),
+            by: lease.owner.clone(),
             session: *session,
             number: *number,
             text: lease.text.clone(),

@@ -94,11 +94,11 @@ impl LiveTokens {
         let record = |what: String, result: &str| {
             let result = result.to_owned();
             audit.record(AuditEntry {
-                who: "node".to_owned(),
+                actor: "node".to_owned(),
                 address: String::new(),
                 access: String::new(),
                 session: 0,
-                what,
+                action: what,
                 result,
             });
         };

@@ -137,19 +137,19 @@ pub enum TokenError {
         source: io::Error,
     },
     /// The file is unsafe to use, for example because other users can read or modify it.
-    #[error("the token file {path} {why}")]
+    #[error("the token file {path} {reason}")]
     Unsafe {
         path: PathBuf,
         /// A description of the problem and how to fix it.
-        why: &'static str,
+        reason: &'static str,
     },
     /// A line of the file is malformed.
-    #[error("{path}:{line}: {why}; each line must be `ACCESS NAME HEX64`, as printed by `raft-tui token`")]
+    #[error("{path}:{line}: {reason}; each line must be `ACCESS NAME HEX64`, as printed by `raft-tui token`")]
     Line {
         path: PathBuf,
         line: usize,
         /// A description of the problem that does not reveal any secret in the line.
-        why: String,
+        reason: String,
     },
     /// The file already has a token with this name. Names must be unique to identify their holders.
     #[error("the token file {path} already has a token for {name}: choose another name, or remove that line first")]
@@ -211,8 +211,11 @@ impl Tokens {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let holder =
-                parse_holder(line).map_err(|why| TokenError::Line { path: path.to_owned(), line: number + 1, why })?;
+            let holder = parse_holder(line).map_err(|reason| TokenError::Line {
+                path: path.to_owned(),
+                line: number + 1,
+                reason,
+            })?;
             holders.push(holder);
         }
         if holders.is_empty() || holders.len() > TOKENS_MAX {
@@ -283,7 +286,7 @@ impl Tokens {
 fn unusable(path: &Path, error: SecretFileError) -> TokenError {
     match error {
         SecretFileError::Io(source) => TokenError::Io { path: path.to_owned(), source },
-        SecretFileError::Insecure(why) => TokenError::Unsafe { path: path.to_owned(), why },
+        SecretFileError::Insecure(reason) => TokenError::Unsafe { path: path.to_owned(), reason },
     }
 }
 
@@ -310,7 +313,7 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
         if has_kind(&error, io::ErrorKind::NotFound) {
             TokenError::Unsafe {
                 path: path.to_owned(),
-                why: "is a dangling symbolic link: remove it, or create its target",
+                reason: "is a dangling symbolic link: remove it, or create its target",
             }
         } else {
             error

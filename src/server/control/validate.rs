@@ -93,7 +93,7 @@ fn own_report(own: &mut OwnReport) -> Result<(), ListTooLong> {
     at_most(&own.status.terms, TERMS_MAX, "terms")?;
     at_most(own.traffic.as_ref().map_or(&[], |traffic| &traffic.peers), MEMBERS_MAX, "peers")?;
     at_most(&own.notes, LIST_MAX, "notes")?;
-    at_most(&own.facts.marks, LIST_MAX, "log marks")?;
+    at_most(&own.facts.hashes, LIST_MAX, "log marks")?;
     at_most(&own.metrics.messages_by_kind, LIST_MAX, "message types")?;
     let recent = &own.metrics.recent;
     at_most(&recent.refused, LIST_MAX, "votes")?;
@@ -144,7 +144,9 @@ pub fn reply(reply: &mut ControlReply) {
     match reply {
         ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sanitize_message(text),
         ControlReply::Client(
-            ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why } | ClientOutcome::ReadFailed { why },
+            ClientOutcome::NotApplied { reason: why }
+            | ClientOutcome::Unknown { reason: why }
+            | ClientOutcome::ReadFailed { reason: why },
         ) => {
             if let FailureReason::Other(message) = why {
                 sanitize_message(message.to_mut());

@@ -66,15 +66,15 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig)
                 }
                 Ok(cluster) if cluster_id::has_name(cluster, &config.cluster) => return Ok(cluster),
                 Ok(_) => {
-                    let why = format!("the node at {address} does not belong to cluster {}", config.cluster);
-                    return Err(HostError::Members(format!("{why}: check --join and --cluster")));
+                    let reason = format!("the node at {address} does not belong to cluster {}", config.cluster);
+                    return Err(HostError::Members(format!("{reason}: check --join and --cluster")));
                 }
-                Err(ClusterIdError::Refused(why)) => return Err(HostError::Members(why)),
-                Err(ClusterIdError::NoAnswer(why)) => failures.push(why),
+                Err(ClusterIdError::Refused(reason)) => return Err(HostError::Members(reason)),
+                Err(ClusterIdError::NoAnswer(reason)) => failures.push(reason),
             }
         }
         if began.elapsed() >= JOIN_TIMEOUT {
-            return Err(HostError::JoinUnreachable { why: failures.join("; ") });
+            return Err(HostError::JoinUnreachable { reason: failures.join("; ") });
         }
         sleep(JOIN_RETRY_INTERVAL).await;
     }

@@ -27,11 +27,11 @@ pub enum HostError {
         missing: &'static str,
     },
     /// The data directory cannot be used.
-    #[error("{path} {why}")]
+    #[error("{path} {reason}")]
     DataDir {
         path: PathBuf,
         /// A description of the problem and how to fix it.
-        why: String,
+        reason: String,
     },
     /// The data directory is empty, and bootstrapping was not requested.
     #[error(
@@ -46,10 +46,10 @@ pub enum HostError {
     )]
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
     /// No node of the cluster to join could be reached.
-    #[error("cannot reach any node to join: {why}; check that --join, or else --peers, names a running member")]
+    #[error("cannot reach any node to join: {reason}; check that --join, or else --peers, names a running member")]
     JoinUnreachable {
         /// The error from each attempt.
-        why: String,
+        reason: String,
     },
     /// The data directory belongs to a different cluster.
     #[error("{path} does not belong to cluster {name}: check --cluster and --data-dir; nothing was changed")]
@@ -87,10 +87,10 @@ pub enum HostError {
         source: std::io::Error,
     },
     /// The node halted during startup.
-    #[error("{why}")]
+    #[error("{message}")]
     Halted {
         /// A description of the cause and how to fix it.
-        why: String,
+        message: String,
         /// The category of the failure.
         reason: HaltReason,
     },
@@ -98,6 +98,6 @@ pub enum HostError {
 
 impl From<StorageError> for HostError {
     fn from(error: StorageError) -> Self {
-        Self::Halted { why: error.to_string(), reason: HaltReason::of(&error) }
+        Self::Halted { message: error.to_string(), reason: HaltReason::from_storage_error(&error) }
     }
 }

@@ -39,7 +39,7 @@ impl LeasePromise {
         };
         let previous_ms = previous.map_err(|error| HostError::DataDir {
             path: path.clone(),
-            why: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
+            reason: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
         })?;
         let tick = clock.to_real(ClusterDuration::TICK);
         let current_ms =

@@ -41,7 +41,7 @@ pub use crate::node::driver::{Ended, HaltReason};
 use crate::raft::{Options, Remembered};
 use crate::storage::faulty::{FaultHandle, Faulty};
 use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::known::KnownStores;
+use crate::storage::peer_stores::PeerStores;
 use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage};
 use crate::transport::clock::{ClusterClock, IDLE_SECOND_TIMEOUT_US};
@@ -161,7 +161,7 @@ pub async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, Hos
         server.map_err(|source| HostError::Listen { address: config.control.clone(), flag: "--control", source })?;
     let control = config.advertise_control.clone().unwrap_or_else(|| server.address().to_string());
     node.set_control(control.clone());
-    let known = Arc::new(KnownStores::open(&config.data_dir)?);
+    let known = Arc::new(PeerStores::open(&config.data_dir)?);
     let addresses = AddressBook::open(&config.data_dir);
     let peers = tcp::open(TcpSpec {
         net,
@@ -176,9 +176,9 @@ pub async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, Hos
         seed: config.seed,
         rules: base_rules,
         tls,
-        known: Arc::clone(&known) as _,
+        peer_records: Arc::clone(&known) as _,
         settings: preflight::common_settings(&config, &options, commands.name()),
-        program: env!("CARGO_PKG_VERSION").to_owned(),
+        release: env!("CARGO_PKG_VERSION").to_owned(),
         version: config.wire_version,
     })
     .await?;
@@ -235,7 +235,7 @@ fn hosted_node(
 /// The data that is checked or written in the data directory when the store is opened.
 struct NodeFiles {
     identity: Identity,
-    known: Arc<KnownStores>,
+    known: Arc<PeerStores>,
     lease: LeasePromise,
 }
 
@@ -299,7 +299,7 @@ fn driver_spec(
         observer,
         wants_commands: Box::new(move |now| commands_wanted() && commands.take(now)),
         dropped: Arc::clone(&node.dropped),
-        trace: config.trace.as_ref().map(|sink| sink.of(config.id)),
+        trace: config.trace.as_ref().map(|sink| sink.for_node(config.id)),
         versions: Box::new(move || connected.versions()),
     }
 }
@@ -330,8 +330,8 @@ async fn wait_until_open(
         ended = &mut handle.ended => ended,
     };
     Err(match into_ended(ended) {
-        Ended::Halted { message: why, reason } => HostError::Halted { why, reason },
-        Ended::Stopped => HostError::Halted { why: "the node stopped".into(), reason: HaltReason::Violation },
+        Ended::Halted { message, reason } => HostError::Halted { message, reason },
+        Ended::Stopped => HostError::Halted { message: "the node stopped".into(), reason: HaltReason::Violation },
     })
 }
 
@@ -405,7 +405,7 @@ impl Host {
             stop.await;
             tokio::select! {
                 () = immediate => {}
-                _ = tokio::time::timeout(TRANSFER_TIMEOUT, node.hand_over()) => {}
+                _ = tokio::time::timeout(TRANSFER_TIMEOUT, node.step_down()) => {}
             }
         });
         let mut report = handle.report.clone();

@@ -62,8 +62,8 @@ pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration)
     if members.version() <= wire {
         return Ok(());
     }
-    let why = format!("its log requires peer protocol version {}, but --wire-version is {wire}", members.version());
-    Err(StorageError::NewerData { path: data_dir.to_owned(), why })
+    let message = format!("its log requires peer protocol version {}, but --wire-version is {wire}", members.version());
+    Err(StorageError::NewerData { path: data_dir.to_owned(), why: message })
 }
 
 /// Returns the settings that all nodes must share in order to elect leaders promptly and reach the
@@ -83,7 +83,7 @@ pub(super) fn common_settings(config: &NodeConfig, options: &Options, machine: &
 }
 
 pub(super) fn check_members(config: &NodeConfig) -> Result<(), HostError> {
-    let invalid = |why: String| Err(HostError::Members(why));
+    let invalid = |message: String| Err(HostError::Members(message));
     if !config.peers.is_empty() && !config.peers.contains_key(&config.id) {
         return invalid(format!(
             "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
@@ -123,8 +123,8 @@ pub(super) fn check_exposure(config: &NodeConfig) -> Result<bool, HostError> {
 }
 
 /// Records in the data directory that the node was removed from its cluster, and why.
-pub(super) fn record_removal(data_dir: &Path, why: &str) {
-    if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, why.as_bytes()) {
+pub(super) fn record_removal(data_dir: &Path, message: &str) {
+    if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, message.as_bytes()) {
         // After a restart, the node will have to learn of its removal from its peers.
         tracing::warn!(%error, "cannot record the node's removal in its data directory");
     }
@@ -144,13 +144,13 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
         return Ok(());
     }
     let evidence = fs::read_to_string(&path).unwrap_or_else(|error| format!("the evidence cannot be read: {error}"));
-    let why = format!(
+    let message = format!(
         "this node halted on a safety violation ({}). It may hold the only copy of acknowledged writes: read \"When a node halts\" \
          in docs/operating/backup.md before you delete {}",
         sanitize_str(evidence.trim()),
         path.display()
     );
-    Err(HostError::Halted { why, reason: HaltReason::Violation })
+    Err(HostError::Halted { message, reason: HaltReason::Violation })
 }
 
 /// Inspects the data directory without modifying it, and returns the node's cluster ID and initial
@@ -158,8 +158,8 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
 pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Configuration), HostError> {
     let path = &config.data_dir;
     check_data_dir(path)?;
-    if let Ok(why) = fs::read_to_string(path.join(REMOVED)) {
-        return Err(HostError::Halted { why: sanitize_str(&why), reason: HaltReason::Removed });
+    if let Ok(message) = fs::read_to_string(path.join(REMOVED)) {
+        return Err(HostError::Halted { message: sanitize_str(&message), reason: HaltReason::Removed });
     }
     check_not_halted(path)?;
     let is_external = path.join(external_store::FILE).exists();
@@ -193,7 +193,7 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
         return Ok((config.cluster_id, Configuration::unknown()));
     }
     let members = Configuration::new(config.peers.keys().copied());
-    let cluster = config.cluster_id.unwrap_or_else(|| cluster_id::of(&config.cluster, &members, config.chaos));
+    let cluster = config.cluster_id.unwrap_or_else(|| cluster_id::derive(&config.cluster, &members, config.chaos));
     Ok((Some(cluster), members))
 }
 
@@ -267,8 +267,8 @@ pub fn has_node_data(data_dir: &Path) -> bool {
     ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 
-fn dir_error(path: &Path, why: String) -> HostError {
-    HostError::DataDir { path: path.to_owned(), why }
+fn dir_error(path: &Path, message: String) -> HostError {
+    HostError::DataDir { path: path.to_owned(), reason: message }
 }
 
 /// Fails if the path exists but is not a directory, or is world-writable. Symbolic links are

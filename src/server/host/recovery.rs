@@ -20,7 +20,7 @@ use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeI
 pub use crate::storage::backup::Backup;
 use crate::storage::fence::FenceRecord;
 use crate::storage::fjall::{FjallOptions, FjallStorage};
-use crate::storage::founding::{InitialState, NodeDirCopy, create_node_dir, is_created_from, is_free};
+use crate::storage::founding::{InitialState, NodeDirCopy, create_node_dir, is_created_from, is_unused};
 use crate::storage::{Identity, Storage as _, StorageError};
 use crate::transport::cluster_id;
 use crate::util::{codec, random};
@@ -53,7 +53,7 @@ pub fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostErro
     let members = Configuration::new(members.iter().copied());
     preflight::check_member_count(members.members().len())?;
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
-    let base_id = cluster_id::of(name, &members, cluster_id::allows_faults(backup.label.cluster));
+    let base_id = cluster_id::derive(name, &members, cluster_id::allows_faults(backup.label.cluster));
     let identity =
         Identity { cluster: cluster_id::successor(base_id, backup.id), node: *id, configuration: members.clone() };
     let origin = format!("backup {:032x}, as {id} of cluster {:032x}\n", backup.id, identity.cluster);
@@ -70,12 +70,12 @@ pub fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostErro
 
 fn check_free(path: &Path) -> Result<(), HostError> {
     preflight::check_data_dir(path)?;
-    if is_free(path) {
+    if is_unused(path) {
         return Ok(());
     }
     Err(HostError::DataDir {
         path: path.to_owned(),
-        why: "is not empty: choose a new directory; nothing was changed".into(),
+        reason: "is not empty: choose a new directory; nothing was changed".into(),
     })
 }
 
@@ -128,7 +128,7 @@ impl Survivor {
         preflight::check_data_dir(data_dir)?;
         let record = preflight::fence_record(data_dir).ok_or_else(|| HostError::DataDir {
             path: data_dir.to_owned(),
-            why: "contains no node data: pass the surviving node's directory with --data-dir".into(),
+            reason: "contains no node data: pass the surviving node's directory with --data-dir".into(),
         })?;
         check_free(to)?;
         let copy = NodeDirCopy::new(data_dir, to)?;
@@ -139,10 +139,11 @@ impl Survivor {
         let was_removed = super::was_removed(data_dir);
         let survivor = Self { data_dir: to.to_owned(), record, recovered, store, was_removed, _copy: copy };
         match &survivor.recovered.quarantine {
-            Some(why) if survivor.last() == LogPosition::ZERO => {
+            Some(message) if survivor.last() == LogPosition::ZERO => {
                 let path = data_dir.display();
-                let why = format!("cannot read any state from {path}: {why}; try another node, or restore a backup");
-                Err(HostError::Halted { why, reason: HaltReason::Corrupt })
+                let message =
+                    format!("cannot read any state from {path}: {message}; try another node, or restore a backup");
+                Err(HostError::Halted { message, reason: HaltReason::Corrupt })
             }
             _ => Ok(survivor),
         }
@@ -182,8 +183,8 @@ impl Survivor {
         let members = self.members();
         let last = self.last();
         if members.members().is_empty() {
-            let why = format!("{id} has never been a member of its cluster, so there is nothing to recover");
-            return Err(HostError::Members(why));
+            let message = format!("{id} has never been a member of its cluster, so there is nothing to recover");
+            return Err(HostError::Members(message));
         }
         // Bind the copy first, so that it is dropped after the store.
         let Self { _copy, data_dir, record, recovered, store, was_removed: _ } = self;

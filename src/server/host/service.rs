@@ -64,7 +64,7 @@ pub(crate) trait Network: Send + Sync {
     fn traffic(&self) -> Traffic;
 
     /// Returns the measurements of the links between the node and its peers.
-    fn probed(&self) -> Vec<LinkMeasurements>;
+    fn link_measurements(&self) -> Vec<LinkMeasurements>;
 
     /// Returns the messages that the node has just sent. Only implemented where cluster time can be
     /// slowed enough to display messages in flight.
@@ -118,8 +118,8 @@ impl Network for Peers {
         }
     }
 
-    fn probed(&self) -> Vec<LinkMeasurements> {
-        Self::probed(self)
+    fn link_measurements(&self) -> Vec<LinkMeasurements> {
+        Self::link_measurements(self)
     }
 
     fn problems(&self) -> Vec<Problem> {
@@ -265,7 +265,7 @@ impl HostedNode {
             if report.status.configuration.index() <= report.status.commit {
                 peers.set_committed(&report.status.configuration);
             }
-            peers.require_version(report.present_version);
+            peers.require_version(report.required_version);
         }
     }
 
@@ -326,7 +326,7 @@ impl HostedNode {
 
     fn environment(&self) -> Surroundings {
         Surroundings {
-            links: self.network.get().map(|network| network.probed()).unwrap_or_default(),
+            links: self.network.get().map(|network| network.link_measurements()).unwrap_or_default(),
             disk: self.space.as_ref().and_then(SpaceMeter::space),
             certificate_days: self.spec.renewal.as_ref().and_then(|renewal| renewal.days_left()),
             lease_reads: self.spec.timing.lease_reads,
@@ -351,7 +351,7 @@ impl HostedNode {
 
     /// Transfers leadership to another node, if this node is the leader and a successor is
     /// available.
-    pub(crate) async fn hand_over(&self) {
+    pub(crate) async fn step_down(&self) {
         let is_leader = || self.report().is_some_and(|report| report.status.role == Role::Leader);
         tracing::info!(node = %self.spec.id, "shutdown requested");
         while is_leader() {
@@ -380,7 +380,9 @@ impl HostedNode {
         }
         let since = *since.get_or_insert_with(Instant::now);
         if since.elapsed() < SESSION_GRACE {
-            return Some(ControlReply::Client(ClientOutcome::NotApplied { why: FailureReason::SessionsUnavailable }));
+            return Some(ControlReply::Client(ClientOutcome::NotApplied {
+                reason: FailureReason::SessionsUnavailable,
+            }));
         }
         let member = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
         let why = format!("{member} is not connected, or runs an older version without client sessions");
@@ -397,7 +399,7 @@ impl HostedNode {
     /// Queues a request for the node. Replies immediately if the node is not running or its queue
     /// is full.
     fn send(&self, request: ClientRequest, responder: Caller) {
-        let not_running = || ClientOutcome::NotApplied { why: FailureReason::NotRunning };
+        let not_running = || ClientOutcome::NotApplied { reason: FailureReason::NotRunning };
         let Some(requests) = lock(&self.driver).as_ref().map(|driver| driver.requests.clone()) else {
             return responder.answer(not_running());
         };
@@ -531,13 +533,13 @@ impl NodeService for HostedNode {
 
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply> {
         let reply_rx = self.request(ClientRequest::ChangeMembers { changes, decided_on });
-        let gone = || ClientOutcome::Unknown { why: "the node stopped before it responded".into() };
+        let gone = || ClientOutcome::Unknown { reason: "the node stopped before it responded".into() };
         Box::pin(async move { ControlReply::Client(reply_rx.await.unwrap_or_else(|_| gone())) })
     }
 
     fn read(&self, query: Bytes, level: Level, to: ReplyTo) {
         if let Some(why) = self.network.get().and_then(|network| network.exclusion()) {
-            return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { why: why.into() }));
+            return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { reason: why.into() }));
         }
         let request = match level {
             Level::Linearizable => ClientRequest::Read { query, by_lease: false },
@@ -568,7 +570,7 @@ impl NodeService for HostedNode {
                 sent.map_err(|_| Refused::new(RefusalCode::NotReady, "the node is busy or not running"))?;
                 match reply_rx.await.map_err(|_| gone())? {
                     ClientOutcome::Value { .. } => {}
-                    ClientOutcome::ReadFailed { why } => {
+                    ClientOutcome::ReadFailed { reason: why } => {
                         return Err(Refused::new(RefusalCode::NotReady, why.to_string()));
                     }
                     _ => return Err(Refused::new(RefusalCode::NoLeader, "no leader is known to this node")),

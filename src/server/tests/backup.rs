@@ -8,7 +8,7 @@ use crate::raft::{Configuration, Digest, HardState, LogPosition, NodeId, Snapsho
 use crate::server::host::recovery::Survivor;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 use crate::storage::fjall::FjallStorage;
-use crate::storage::founding::{InitialState, create_node_dir, is_free};
+use crate::storage::founding::{InitialState, create_node_dir, is_unused};
 use crate::storage::{Storage as _, StorageError};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -166,7 +166,7 @@ fn partially_created_data_dir_cannot_be_opened() {
         for part in ["snap", "db", "mark", "fence"].iter().take(placed) {
             fs::rename(dir.join("founding.tmp").join(part), dir.join(part)).unwrap();
         }
-        assert!(is_free(&dir));
+        assert!(is_unused(&dir));
         let opened = FjallStorage::open(&dir, &identity(), options());
         assert!(opened.is_err(), "{placed} parts are in place");
         create_node_dir(&dir, &identity(), initial(), options()).unwrap();

@@ -59,7 +59,7 @@ fn disk_faults_last_as_long_as_their_leases() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let full = Fault { disk_delay_us: None, disk_full: true, ..disk(2, 0, 2_000) };
     for fault in [disk(1, STALLED_US, 1_000), full] {
-        leases.put(7, "ann", &fault, 0).unwrap();
+        leases.activate(7, "ann", &fault, 0).unwrap();
     }
     assert_eq!((leases.disk_delay_us(), leases.is_disk_full()), (Some(STALLED_US), true));
     leases.expire(1_000);
@@ -75,22 +75,26 @@ fn newest_clock_fault_determines_the_clock_rate() {
         let clock_rate = Some(ClockRate { own, cluster });
         Fault { disk_delay_us: None, clock_rate, ..disk(number, 0, ttl_ms) }
     };
-    leases.put(7, "ann", &clock(1, 2, 1, 3_000), 0).unwrap();
-    leases.put(7, "ann", &clock(2, 1, 2, 2_000), 0).unwrap();
+    leases.activate(7, "ann", &clock(1, 2, 1, 3_000), 0).unwrap();
+    leases.activate(7, "ann", &clock(2, 1, 2, 2_000), 0).unwrap();
     assert_eq!(leases.clock_rate(), ClockRate { own: 1, cluster: 2 });
     leases.expire(2_000);
     assert_eq!(leases.clock_rate(), ClockRate { own: 2, cluster: 1 });
     leases.expire(3_000);
     assert_eq!(leases.clock_rate(), ClockRate::NORMAL);
     for (own, cluster) in [(0, 1), (1, 0), (11, 1), (1, 11)] {
-        assert_eq!(leases.put(7, "ann", &clock(3, own, cluster, 1), 0), Err(LeaseError::OutOfRange), "{own}/{cluster}");
+        assert_eq!(
+            leases.activate(7, "ann", &clock(3, own, cluster, 1), 0),
+            Err(LeaseError::OutOfRange),
+            "{own}/{cluster}"
+        );
     }
 }
 
 #[test]
 fn fault_lease_expires_exactly_at_its_ttl() {
     let mut leases = leases();
-    assert_eq!(leases.put(7, "cora", &cut(1, 3_000), 1_000), Ok(false));
+    assert_eq!(leases.activate(7, "cora", &cut(1, 3_000), 1_000), Ok(false));
     assert_eq!(leases.next_end_ms(), Some(4_000));
     leases.keep_alive(7, 3_999);
     assert!(leases.expire(3_999).is_empty() && leases.rules(&clean()).is_cut(N1, N3));
@@ -103,8 +107,8 @@ fn fault_lease_expires_exactly_at_its_ttl() {
 fn lease_expires_when_session_is_silent() {
     mutants::activate_from_env();
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, TTL_MS_MAX), 0).unwrap();
-    leases.put(8, "carl", &disk(1, 9, TTL_MS_MAX), 0).unwrap();
+    leases.activate(7, "cora", &cut(1, TTL_MS_MAX), 0).unwrap();
+    leases.activate(8, "carl", &disk(1, 9, TTL_MS_MAX), 0).unwrap();
     for now_ms in (0..60_000).step_by(1_000) {
         leases.keep_alive(8, now_ms);
         let ended = leases.expire(now_ms);
@@ -117,11 +121,11 @@ fn lease_expires_when_session_is_silent() {
 #[test]
 fn fault_lease_can_be_renewed_and_replaced() {
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, 1_000), 0).unwrap();
-    assert_eq!(leases.put(7, "cora", &cut(1, 1_000), 900), Ok(true));
+    leases.activate(7, "cora", &cut(1, 1_000), 0).unwrap();
+    assert_eq!(leases.activate(7, "cora", &cut(1, 1_000), 900), Ok(true));
     assert!(leases.expire(1_500).is_empty());
     let other = fault(1, Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 5 }, 1_000);
-    assert_eq!(leases.put(7, "cora", &other, 1_500), Ok(true));
+    assert_eq!(leases.activate(7, "cora", &other, 1_500), Ok(true));
     let rules: Vec<_> = leases.rules(&clean()).list().collect();
     assert_eq!(rules, [(Links::One { from: N1, to: N2 }, LinkRule::Loss { per_million: 5 })]);
 }
@@ -129,10 +133,10 @@ fn fault_lease_can_be_renewed_and_replaced() {
 #[test]
 fn later_injected_faults_override_earlier_ones() {
     let mut leases = leases();
-    leases.put(7, "cora", &loss(1, 100), 0).unwrap();
-    leases.put(8, "carl", &loss(1, 900), 0).unwrap();
-    leases.put(7, "cora", &cut(2, 60_000), 0).unwrap();
-    leases.put(7, "cora", &loss(1, 100), 5).unwrap();
+    leases.activate(7, "cora", &loss(1, 100), 0).unwrap();
+    leases.activate(8, "carl", &loss(1, 900), 0).unwrap();
+    leases.activate(7, "cora", &cut(2, 60_000), 0).unwrap();
+    leases.activate(7, "cora", &loss(1, 100), 5).unwrap();
     let rule = LinkRule::Loss { per_million: 900 };
     let rules = leases.rules(&clean());
     assert!(
@@ -146,8 +150,8 @@ fn later_injected_faults_override_earlier_ones() {
         leases.rules(&clean()).list().any(|one| one == (Links::One { from: N1, to: N2 }, rule)),
         "the earlier lease should apply again"
     );
-    leases.put(7, "cora", &disk(3, 40, 1_000), 0).unwrap();
-    leases.put(8, "carl", &disk(3, 70, 500), 0).unwrap();
+    leases.activate(7, "cora", &disk(3, 40, 1_000), 0).unwrap();
+    leases.activate(8, "carl", &disk(3, 70, 500), 0).unwrap();
     assert_eq!(leases.disk_delay_us(), Some(70));
     leases.expire(600);
     assert_eq!(leases.disk_delay_us(), Some(40));
@@ -156,8 +160,8 @@ fn later_injected_faults_override_earlier_ones() {
 #[test]
 fn healing_links_removes_faults_injected_by_any_session() {
     let mut leases = leases();
-    leases.put(7, "cora", &cut(1, 60_000), 0).unwrap();
-    leases.put(8, "carl", &loss(1, 100), 0).unwrap();
+    leases.activate(7, "cora", &cut(1, 60_000), 0).unwrap();
+    leases.activate(8, "carl", &loss(1, 100), 0).unwrap();
     assert!(leases.heal((8, 9)).is_none() && leases.heal((9, 1)).is_none());
     let ended = leases.heal_links(Links::Of(N3));
     assert_eq!(ended.len(), 1, "the cut should be healed completely");
@@ -182,16 +186,16 @@ fn invalid_fault_is_refused_without_effect() {
         (disk(1, u64::MAX - 1, 1), LeaseError::OutOfRange),
     ];
     for (fault, reason) in refused {
-        assert_eq!(leases.put(7, "cora", &fault, 0), Err(reason));
+        assert_eq!(leases.activate(7, "cora", &fault, 0), Err(reason));
         assert!(leases.is_empty());
     }
     for number in 0..FAULTS_MAX as u64 {
-        assert_eq!(leases.put(7, "cora", &cut(number, 1_000), 0), Ok(false));
+        assert_eq!(leases.activate(7, "cora", &cut(number, 1_000), 0), Ok(false));
     }
-    assert_eq!(leases.put(7, "cora", &cut(99, 1_000), 0), Err(LeaseError::TooMany));
-    assert_eq!(leases.put(7, "cora", &cut(0, 1_000), 0), Ok(true), "a renewal should not count toward the limit");
+    assert_eq!(leases.activate(7, "cora", &cut(99, 1_000), 0), Err(LeaseError::TooMany));
+    assert_eq!(leases.activate(7, "cora", &cut(0, 1_000), 0), Ok(true), "a renewal should not count toward the limit");
     for number in FAULTS_MAX..ALL_FAULTS_MAX {
-        assert_eq!(leases.put(100 + number as u128, "carl", &cut(1, 1_000), 0), Ok(false));
+        assert_eq!(leases.activate(100 + number as u128, "carl", &cut(1, 1_000), 0), Ok(false));
     }
-    assert_eq!(leases.put(8, "carl", &cut(1, 1_000), 0), Err(LeaseError::TooManyOnNode));
+    assert_eq!(leases.activate(8, "carl", &cut(1, 1_000), 0), Err(LeaseError::TooManyOnNode));
 }

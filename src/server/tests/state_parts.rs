@@ -94,7 +94,7 @@ fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
         notes,
         traffic: (few() > 0).then_some(traffic),
         facts: LogFacts {
-            marks: vec![(LogPosition::new(few(), 1), Digest(2)); few() as usize],
+            hashes: vec![(LogPosition::new(few(), 1), Digest(2)); few() as usize],
             acknowledged: (few() > 0).then(|| LogPosition::new(few(), 1)),
         },
     }

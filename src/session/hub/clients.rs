@@ -57,7 +57,7 @@ struct Shared {
     nodes: Mutex<BTreeMap<NodeId, Arc<dyn NodeHandle>>>,
     seen: Mutex<Seen>,
     sessions: ClientSessions,
-    /// Commands, queries and replies are those of [`ForeignCommands`](machine::ForeignCommands).
+    /// Commands, queries and replies are those of [`RemoteCommandSet`](machine::ForeignCommands).
     translates: AtomicBool,
     /// What is known of the cluster.
     view: watch::Receiver<Arc<ClusterView>>,
@@ -204,7 +204,7 @@ impl Clients {
             self.shared.sessions.expired(&numbered);
             if began.deadline.is_over(&*self.shared.clock) {
                 *outcome = ClientOutcome::NotApplied {
-                    why: "the client's session was closed, and the request timed out".into(),
+                    reason: "the client's session was closed, and the request timed out".into(),
                 };
                 return answer;
             }
@@ -315,7 +315,7 @@ impl Clients {
                 opening = sessions.opening.lock() => opening,
                 () = began.deadline.passed(&*self.shared.clock) => {
                     let why = "no session could be opened in time; check the nodes with `status`".into();
-                    let (outcome, took_us) = (ClientOutcome::NotApplied { why }, self.now_us() - began.at_us);
+                    let (outcome, took_us) = (ClientOutcome::NotApplied { reason: why }, self.now_us() - began.at_us);
                     return Err(Answer::Client { outcome, node: None, took_us });
                 }
             };
@@ -328,13 +328,13 @@ impl Clients {
                 }
                 Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.unsupported(self.now_us()),
                 Answer::Client {
-                    outcome: ClientOutcome::NotApplied { why: FailureReason::Unconfirmed },
+                    outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,
                     took_us,
                 } => {
                     let why =
                         "no majority confirmed the client's new session in time, so the write was not sent".into();
-                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { why }, node, took_us });
+                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason: why }, node, took_us });
                 }
                 answer => return Err(answer),
             }
@@ -374,7 +374,7 @@ impl Clients {
                 match standing.next(answered, node) {
                     Next::Answer(outcome) => return answer(outcome, Some(node)),
                     Next::Retry { because, .. } if via.is_some() && !standing.is_read => {
-                        return answer(ClientOutcome::NotApplied { why: because }, Some(node));
+                        return answer(ClientOutcome::NotApplied { reason: because }, Some(node));
                     }
                     Next::Retry { at, because } => (hint, standing.why) = (at, because),
                 }
@@ -500,7 +500,7 @@ impl<'a> UnderWay<'a> {
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
-        let outcome = ClientOutcome::Unknown { why: "the request was canceled before a response arrived".into() };
+        let outcome = ClientOutcome::Unknown { reason: "the request was canceled before a response arrived".into() };
         self.count(&Answer::Client { outcome, node: None, took_us: 0 });
     }
 }
@@ -580,9 +580,9 @@ impl RequestState {
     /// The answer when time is up.
     fn give_up(self) -> ClientOutcome {
         match self {
-            Self { maybe_acted: Some(why), .. } => ClientOutcome::Unknown { why },
-            Self { is_read: true, why, .. } => ClientOutcome::ReadFailed { why },
-            Self { why, .. } => ClientOutcome::NotApplied { why },
+            Self { maybe_acted: Some(why), .. } => ClientOutcome::Unknown { reason: why },
+            Self { is_read: true, why, .. } => ClientOutcome::ReadFailed { reason: why },
+            Self { why, .. } => ClientOutcome::NotApplied { reason: why },
         }
     }
 
@@ -590,33 +590,35 @@ impl RequestState {
     fn outcome(&self, answered: Answered) -> ClientOutcome {
         match answered {
             Ok(NodeReply::Client(outcome)) => outcome,
-            Ok(NodeReply::Refused { why, .. }) => ClientOutcome::NotApplied { why: why.into() },
+            Ok(NodeReply::Refused { why, .. }) => ClientOutcome::NotApplied { reason: why.into() },
             // No node answers so to a client; whether it acted cannot be known.
             Ok(NodeReply::Done(what)) => {
-                ClientOutcome::Unknown { why: format!("the node responded without a result: {what}").into() }
+                ClientOutcome::Unknown { reason: format!("the node responded without a result: {what}").into() }
             }
             Ok(NodeReply::Backup(_) | NodeReply::Journal(_)) => {
-                ClientOutcome::Unknown { why: "the node sent an unexpected response".into() }
+                ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
-            Err(error) if error.maybe_acted && !self.is_read => ClientOutcome::Unknown { why: error.why.into() },
+            Err(error) if error.maybe_acted && !self.is_read => ClientOutcome::Unknown { reason: error.why.into() },
             // Certainly without effect, so a command too may be asked again, as a read that failed.
-            Err(error) => ClientOutcome::ReadFailed { why: error.why.into() },
+            Err(error) => ClientOutcome::ReadFailed { reason: error.why.into() },
         }
     }
 
     fn next(&mut self, answered: Answered, node: NodeId) -> Next {
         let outcome = self.outcome(answered);
         let (at, because) = match outcome {
-            ClientOutcome::Unknown { why } if self.is_repeatable => {
+            ClientOutcome::Unknown { reason: why } if self.is_repeatable => {
                 self.maybe_acted = Some(why.clone()).filter(|_| !self.is_opening);
                 (None, why)
             }
             ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {
                 // In another session the command could act twice.
-                return Next::Answer(ClientOutcome::Unknown { why: narrate::SESSION_EXPIRED.into() });
+                return Next::Answer(ClientOutcome::Unknown { reason: narrate::SESSION_EXPIRED.into() });
             }
             // That is true of what was sent to this node, not of what was sent before.
-            ClientOutcome::NotApplied { why } if self.maybe_acted.is_some() || why.is_transient() => (None, why),
+            ClientOutcome::NotApplied { reason: why } if self.maybe_acted.is_some() || why.is_transient() => {
+                (None, why)
+            }
             ClientOutcome::Applied { .. }
             | ClientOutcome::Value { .. }
             | ClientOutcome::Unknown { .. }
@@ -632,7 +634,7 @@ impl RequestState {
                 None,
                 format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into(),
             ),
-            ClientOutcome::ReadFailed { why } => (None, why),
+            ClientOutcome::ReadFailed { reason: why } => (None, why),
         };
         Next::Retry { at, because }
     }

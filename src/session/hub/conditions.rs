@@ -11,7 +11,7 @@ use super::view;
 use crate::model::{
     Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
 };
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::or_dash;
 
 pub(super) struct Wait {
@@ -51,7 +51,7 @@ pub(super) fn settle(
 /// Why something can never hold, however long it is waited for; `None` where it may.
 pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused> {
     let is_member = |node: NodeId| {
-        let ids = || names(view.nodes.iter().map(|node| &node.id));
+        let ids = || format_node_ids(view.nodes.iter().map(|node| &node.id));
         let why = || format!("there is no {node}; members are {}", ids());
         // As long as nobody has told who they are, it may be one.
         (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, why()))

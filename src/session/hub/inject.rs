@@ -17,7 +17,7 @@ use crate::model::{
     ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused,
     STALLED_US, StoredFile, Target, grammar, impact,
 };
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::{Answered, MemberState, NodeRequest};
 use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
@@ -101,7 +101,7 @@ impl Hub {
         let nodes = self.members().targets(target)?;
         let links: Vec<_> = nodes.iter().map(|node| (Links::Of(*node), CUT)).collect();
         let text = each(&nodes, Operation::Isolate);
-        let done = format!("{} is cut off from all other nodes", names(&nodes));
+        let done = format!("{} is cut off from all other nodes", format_node_ids(&nodes));
         self.put_links(id, &links, text, target, false, done)
     }
 
@@ -152,9 +152,9 @@ impl Hub {
     pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay_us: u64) -> Begun {
         let nodes = self.members().targets(target)?;
         let done = match delay_us {
-            STALLED_US => format!("the disk of {} is stalled", names(&nodes)),
-            0 => format!("disk writes on {} are back to normal speed", names(&nodes)),
-            _ => format!("each disk write on {} takes {} longer", names(&nodes), exact_duration(delay_us)),
+            STALLED_US => format!("the disk of {} is stalled", format_node_ids(&nodes)),
+            0 => format!("disk writes on {} are back to normal speed", format_node_ids(&nodes)),
+            _ => format!("each disk write on {} takes {} longer", format_node_ids(&nodes), exact_duration(delay_us)),
         };
         let text = match target {
             Target::All => grammar::print(&Operation::SlowDisk { node: target, delay_us }),
@@ -176,7 +176,7 @@ impl Hub {
     pub(super) fn fill_disk(&mut self, id: OperationId, target: Target) -> Begun {
         let nodes = self.members().targets(target)?;
         self.launcher.expect_halt(&nodes);
-        let done = format!("no space is left on the disk of {}: the next write fails", names(&nodes));
+        let done = format!("no space is left on the disk of {}: the next write fails", format_node_ids(&nodes));
         let text = each(&nodes, Operation::FillDisk);
         let spec = FaultSpec { text, disk_full: true, nodes: nodes.into_iter().collect(), ..FaultSpec::default() };
         self.put(id, NewFault { spec, target, ends_cuts: false, done })
@@ -185,7 +185,7 @@ impl Hub {
     pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> Begun {
         let nodes = self.members().targets(target)?;
         self.launcher.expect_halt(&nodes);
-        let done = format!("the next disk write on {} will fail", names(&nodes));
+        let done = format!("the next disk write on {} will fail", format_node_ids(&nodes));
         let preconditions = self.preconditions(target, &nodes);
         let asks = nodes.iter().map(|node| (*node, NodeRequest::FailDisk, preconditions.get(node).copied()));
         self.ask_and_answer(id, asks.collect(), done);
@@ -205,7 +205,7 @@ impl Hub {
             };
             let there = self.faults.iter().any(|fault| fault.text.split("; ").any(is_one));
             let list: Vec<_> = nodes.iter().copied().collect();
-            let done = format!("the clock of {} is back to normal speed", names(&list));
+            let done = format!("the clock of {} is back to normal speed", format_node_ids(&list));
             return self.end_own(id, changed, there, &Operation::Heal, done);
         }
         let done = format!("{text} is active");
@@ -253,7 +253,7 @@ impl Hub {
         let (there, mut away): (Vec<_>, Vec<_>) =
             nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some());
         if there.is_empty() && !self.capabilities.is_own {
-            let why = format!("no response from {}", names(&nodes));
+            let why = format!("no response from {}", format_node_ids(&nodes));
             return Err(Refused::new(RefusalCode::Unreachable, why));
         }
         let preconditions = self.preconditions(target, &nodes);
@@ -279,7 +279,7 @@ impl Hub {
                 } else {
                     "did not respond and will get the fault on reconnecting"
                 };
-                done = format!("{done}; {} {when}", names(&away));
+                done = format!("{done}; {} {when}", format_node_ids(&away));
             }
             let now = hub.clock.now();
             let changed = match (disk_delay_us, clock_rate) {

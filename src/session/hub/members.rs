@@ -202,8 +202,8 @@ impl Step {
                     let reached = reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
                     return reached.map_err(|refused| Refused::unknown(refused.why));
                 }
-                Answer::Client { outcome: ClientOutcome::NotApplied { why }, .. } => why,
-                Answer::Client { outcome: ClientOutcome::Unknown { why }, .. } => {
+                Answer::Client { outcome: ClientOutcome::NotApplied { reason: why }, .. } => why,
+                Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. } => {
                     may_be_taken = true;
                     why
                 }

@@ -29,7 +29,7 @@ use crate::model::{
     Access, Answer, Can, ClusterEventKind, Judgement, Operation, OperationId, Pace, PastForecast, RefusalCode, Refused,
     Request, RunState, Target, policy,
 };
-use crate::raft::{self, NodeId, names};
+use crate::raft::{self, NodeId, format_node_ids};
 use crate::session::member::{Answered, NodeRequest};
 use crate::util::text::Untrusted;
 use crate::util::units;
@@ -85,10 +85,10 @@ pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
         let refused = match answer {
             Ok(NodeReply::Done(_)) => return None,
             Ok(NodeReply::Refused { code, why }) => Refused::new(*code, why.clone()),
-            Ok(NodeReply::Client(ClientOutcome::NotApplied { why })) => {
+            Ok(NodeReply::Client(ClientOutcome::NotApplied { reason: why })) => {
                 Refused::new(RefusalCode::Unreachable, why.to_string())
             }
-            Ok(NodeReply::Client(ClientOutcome::Unknown { why })) => Refused::unknown(why.to_string()),
+            Ok(NodeReply::Client(ClientOutcome::Unknown { reason: why })) => Refused::unknown(why.to_string()),
             Ok(_) => Refused::new(RefusalCode::Invalid, "it sent an unexpected response"),
             Err(error) if error.maybe_acted => Refused::unknown(error.why.clone()),
             Err(error) => Refused::new(RefusalCode::Unreachable, error.why.clone()),
@@ -384,7 +384,7 @@ impl Hub {
                     hub.pending.push(Pending { id, nodes, wanted: Wanted::Gone(now + ANSWER_WITHIN) });
                 }
                 (false, false) => {
-                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", names(&nodes))));
+                    hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", format_node_ids(&nodes))));
                 }
             }
         });
@@ -408,7 +408,7 @@ impl Hub {
             matches!(pending.wanted, Wanted::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
         };
         for crash in self.pending.extract_if(.., is_overtaken).collect::<Vec<_>>() {
-            self.answer(crash.id, Answer::Done(format!("{} crashed", names(&crash.nodes))));
+            self.answer(crash.id, Answer::Done(format!("{} crashed", format_node_ids(&crash.nodes))));
         }
         for node in &nodes {
             let identity = self.nodes.get(*node).and_then(|node| node.sighting.identity.as_ref());
@@ -430,7 +430,7 @@ impl Hub {
         let (launcher, nodes, now) = (&self.launcher, &self.nodes, self.clock.now());
         self.pending.retain(|pending| {
             let states = || pending.nodes.iter().map(|node| (*node, view.node(*node).map(|node| &node.run_state)));
-            let names = names(&pending.nodes);
+            let names = format_node_ids(&pending.nodes);
             let is_down =
                 |state: Option<&RunState>| matches!(state, Some(RunState::Crashed { .. } | RunState::Halted { .. }));
             let has_ended = |(node, state): (NodeId, Option<&RunState>)| is_down(state) && !launcher.is_alive(node);
@@ -474,7 +474,9 @@ impl Hub {
                     } else if now >= until {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();
-                        Answer::TimedOut { why: format!("no response from {} yet: see its log", raft::names(&slow)) }
+                        Answer::TimedOut {
+                            why: format!("no response from {} yet: see its log", raft::format_node_ids(&slow)),
+                        }
                     } else {
                         return true;
                     }
@@ -497,7 +499,7 @@ impl Hub {
         for node in &nodes {
             mutant!("skip_pause", self.launcher.pause(*node, pause));
         }
-        let names = names(&nodes);
+        let names = format_node_ids(&nodes);
         if pause {
             return Ok(Progress::Done(format!("{names} is paused")));
         }

@@ -51,7 +51,7 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
         if let Some(own) = &state.own {
             judge.report(&SafetyReport {
                 status: &own.status,
-                marks: &own.facts.marks,
+                log_hashes: &own.facts.hashes,
                 acknowledged: own.facts.acknowledged,
                 at_us: state.now_us,
             });

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::model::{Links, NO_LEADER, RefusalCode, Refused, Target};
-use crate::raft::{Configuration, NodeId, names};
+use crate::raft::{Configuration, NodeId, format_node_ids};
 
 /// The members of a cluster, and who leads it now.
 pub(super) struct Members {
@@ -35,7 +35,7 @@ impl Members {
     pub(super) fn known(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
             Some(node) if !self.ids.contains(&node) => {
-                let why = format!("there is no {node}; the nodes are {}", names(&self.ids));
+                let why = format!("there is no {node}; the nodes are {}", format_node_ids(&self.ids));
                 Err(Refused::new(RefusalCode::UnknownNode, why))
             }
             Some(_) | None => Ok(()),
@@ -86,7 +86,7 @@ impl Members {
         }
         let side = |group: &Vec<NodeId>| {
             let has = if self.votes.is_majority(|voter| group.contains(&voter)) { "a majority" } else { "no majority" };
-            format!("{} ({has})", names(group))
+            format!("{} ({has})", format_node_ids(group))
         };
         let summary = format!("split into {}", groups.iter().map(side).collect::<Vec<_>>().join(" | "));
         Ok(Sides { groups, summary })

@@ -4,7 +4,7 @@
 //! Not here: who asks for reports (`mod.rs`), whether the cluster takes writes (`insight/`).
 
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
-use crate::raft::{NodeId, names};
+use crate::raft::{NodeId, format_node_ids};
 
 /// A node that could not be reached for so long is not waited for, in microseconds.
 const GONE_AFTER_US: u64 = 1_000_000;
@@ -31,7 +31,7 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
     if !view.members.is_majority(|voter| up.contains(&voter)) {
         let are = |nodes: &[NodeId], what: &str| {
             let are = if let [_] = nodes { "is" } else { "are" };
-            (!nodes.is_empty()).then(|| format!("{} {are} {what}, ", names(nodes)))
+            (!nodes.is_empty()).then(|| format!("{} {are} {what}, ", format_node_ids(nodes)))
         };
         let why = [are(&down, "down"), are(&paused, "paused")].into_iter().flatten().collect::<String>();
         let first = if down.is_empty() { "unpause" } else { "restart" };

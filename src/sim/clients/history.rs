@@ -44,7 +44,7 @@ impl<'a> HistoryWriter<'a> {
             return;
         };
         while self.clients <= client {
-            self.recorder.client();
+            self.recorder.add_client();
             self.clients += 1;
         }
         if let Some(record) = self.recorder.invoke(to_nanos(now_us), client, key, call, Some(node)) {

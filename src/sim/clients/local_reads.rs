@@ -6,7 +6,7 @@
 //! backup is checked immediately.
 
 use super::Clients;
-use crate::check::{Property, broken};
+use crate::check::{Property, violation};
 use crate::machine::kv::KvQuery;
 use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::Index;
@@ -71,14 +71,16 @@ impl LocalReads {
         let id = node_id(target);
         let Some(outcome) = node.read_local(&query.encode()) else { return Ok(None) };
         let ClientOutcome::Value { index, reply } = outcome else {
-            return broken(Property::LocalReads, || format!("{id} answers a local read with {outcome:?}"))
+            return violation(Property::LocalReads, || format!("{id} answers a local read with {outcome:?}"))
                 .map(|()| None);
         };
         ctx.coverage.hit(Situation::LocalRead);
-        ctx.coverage.hit_if(Situation::LocalReadBehind, index < ctx.checker.frontier());
+        ctx.coverage.hit_if(Situation::LocalReadBehind, index < ctx.checker.commit_index());
         ctx.coverage.hit_if(Situation::LocalReadAlone, node.status().leader.is_none());
-        ctx.coverage
-            .hit_if(Situation::LocalReadOfNewIncarnation, index == Index::ZERO && ctx.checker.frontier() > Index::ZERO);
+        ctx.coverage.hit_if(
+            Situation::LocalReadOfNewIncarnation,
+            index == Index::ZERO && ctx.checker.commit_index() > Index::ZERO,
+        );
         ctx.checker.local_read(id, &query, index, &reply)?;
         Ok(None)
     }

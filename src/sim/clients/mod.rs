@@ -24,7 +24,7 @@ use super::host::{Host, Hosts, host_index, node_id};
 use super::plan::{RunPlan, Stream};
 use crate::check::history::Call;
 use crate::check::wing_gong::{KeyEffect, SearchResult};
-use crate::check::{CheckResult, Property, Violation, broken, wing_gong};
+use crate::check::{CheckResult, Property, Violation, violation, wing_gong};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::machine::sessions::SessionRequest;
 use crate::node::{ClientOutcome, Node, NodeInput, NodeOutput};
@@ -74,8 +74,8 @@ impl Request {
     /// them.
     fn recorded(&self) -> Option<(Bytes, Call)> {
         match self {
-            Self::Command(command, _) => Some(Call::of_command(command)),
-            Self::Query(query, _) => Call::of_query(query),
+            Self::Command(command, _) => Some(Call::from_command(command)),
+            Self::Query(query, _) => Call::from_query(query),
             Self::Open => None,
         }
     }
@@ -346,7 +346,7 @@ impl<'a> Clients<'a> {
             }
         };
         let is_new_leader = hosts[host].leader_term().is_some_and(|term| {
-            ctx.checker.committed_term(ctx.checker.frontier()).is_none_or(|committed| committed < term)
+            ctx.checker.committed_term(ctx.checker.commit_index()).is_none_or(|committed| committed < term)
         });
         ctx.coverage.hit_if(Situation::ReadBeforeOwnCommit, is_new_leader && matches!(input, NodeInput::Read { .. }));
         if matches!(input, NodeInput::Read { by_lease: true, .. }) && ctx.plan.options.leases {
@@ -416,7 +416,7 @@ impl<'a> Clients<'a> {
             (Request::Open, response) => self.on_open_response(ctx, operation, client, &response),
             (Request::Command(..), _) => {
                 ctx.coverage.hit(Situation::WriteUnknown);
-                ctx.checker.unknown(operation);
+                ctx.checker.outcome_unknown(operation);
                 self.record(&pending, None, None);
                 // For a retried command, a late answer to one attempt proves nothing about the
                 // others.
@@ -537,7 +537,7 @@ impl<'a> Clients<'a> {
                 SearchResult::Linearizable => ctx.coverage.hit(Situation::SearchDecided),
                 SearchResult::Undecided => {}
                 SearchResult::Impossible(stuck) => {
-                    return broken(Property::Linearizability, || {
+                    return violation(Property::Linearizability, || {
                         format!(
                             "no order of the operations on {key:?} explains what clients saw; stuck before {stuck:?}"
                         )

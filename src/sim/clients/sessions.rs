@@ -40,7 +40,7 @@ impl InSession {
 
 /// Returns the response for a command that was never confirmed but may have been applied.
 fn unknown() -> Response {
-    Response::Outcome(ClientOutcome::Unknown { why: "an earlier attempt may have acted".into() })
+    Response::Outcome(ClientOutcome::Unknown { reason: "an earlier attempt may have acted".into() })
 }
 
 impl Clients<'_> {
@@ -132,7 +132,7 @@ impl Clients<'_> {
         client: usize,
         response: &Response,
     ) {
-        ctx.checker.unknown(operation);
+        ctx.checker.outcome_unknown(operation);
         if let Response::Outcome(ClientOutcome::Applied { position, .. }) = response {
             ctx.coverage.hit(Situation::SessionOpened);
             self.clients[client].session = Some((position.index.0, 0));

@@ -1,6 +1,6 @@
 //! The cluster that a disaster script controls, with helpers for the scripts.
 
-use crate::check::{CheckResult, Property, Violation, broken};
+use crate::check::{CheckResult, Property, Violation, violation};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::rng::Rng;
@@ -34,7 +34,7 @@ pub(super) struct ScriptedCluster<'a> {
 
 /// Returns a violation, described by `evidence`, if `holds` is false.
 pub(super) fn require(holds: bool, evidence: impl FnOnce() -> String) -> CheckResult {
-    if holds { Ok(()) } else { broken(Property::Detection, evidence) }
+    if holds { Ok(()) } else { violation(Property::Detection, evidence) }
 }
 
 impl ScriptedCluster<'_> {
@@ -167,7 +167,7 @@ impl ScriptedCluster<'_> {
     pub(super) fn write(&mut self, leader: usize, count: u64) -> CheckResult {
         for _ in 0..count {
             if !self.try_write(leader)? {
-                return broken(Property::Liveness, || format!("a write to the leader {} failed", node_id(leader)));
+                return violation(Property::Liveness, || format!("a write to the leader {} failed", node_id(leader)));
             }
         }
         Ok(())
@@ -187,7 +187,7 @@ impl ScriptedCluster<'_> {
         if self.request(leader, |ticket| NodeInput::ChangeMembers { ticket, changes, decided_on: None })? {
             return Ok(());
         }
-        broken(Property::Liveness, || format!("{change:?} failed"))
+        violation(Property::Liveness, || format!("{change:?} failed"))
     }
 
     /// Starts `host` and adds it as a voter to the cluster formed by `members`.

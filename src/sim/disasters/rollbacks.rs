@@ -84,7 +84,7 @@ pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.start(&[restored])?;
     cluster.wait_for("the quarantine", |it| it.is_quarantined(restored).then_some(()))?;
     if cluster.rng.chance(1, 3) {
-        cluster.world.hosts[restored].node_mut().map(Node::damage_log);
+        cluster.world.hosts[restored].node_mut().map(Node::corrupt_last_entry);
     }
     cluster.run_for(150 * MS)?;
     cluster.stop(&[leader])?;

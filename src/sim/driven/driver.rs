@@ -185,7 +185,7 @@ impl Driver {
                 ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::NotApplied { .. },
             ) => ctx.checker.refused(operation, Some(&command)),
             (PendingRequest::Command { operation, .. }, _) => {
-                ctx.checker.unknown(operation);
+                ctx.checker.outcome_unknown(operation);
                 Ok(())
             }
             (PendingRequest::InSession { operation, stamp, command }, ClientOutcome::Applied { position, reply }) => {

@@ -225,7 +225,7 @@ impl DrivenWorld {
         {
             // Reject the command here, because the safety checker could not model it.
             let why = format!("it is not a valid command for the simulated state machine: {why}").into();
-            self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { why }));
+            self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { reason: why }));
             return Some(ticket);
         }
         self.change(|world| {

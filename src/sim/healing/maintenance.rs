@@ -110,7 +110,7 @@ impl Maintenance {
     /// Starts the next step of the maintenance operation, if any remain.
     pub(super) fn next_step(&mut self, ctx: &mut Context<'_>, hosts: &mut Hosts) -> Checked<Vec<Action>> {
         let step = self.steps.pop();
-        self.current = step.clone().map(|step| (step, ctx.now_us(), ctx.checker.frontier()));
+        self.current = step.clone().map(|step| (step, ctx.now_us(), ctx.checker.commit_index()));
         let Some(step) = step else {
             ctx.coverage.hit(Situation::OperationDone);
             return Ok(Vec::new());
@@ -171,7 +171,7 @@ impl Maintenance {
         let has_leader = hosts.leader().is_some_and(|leader| members.is_voter(node_id(leader)));
         let is_done = match &step {
             Step::Settle => healed.why_not_recovered(ctx, hosts, clients).is_none(),
-            Step::Write => ctx.checker.frontier() > committed,
+            Step::Write => ctx.checker.commit_index() > committed,
             Step::Transfer(to) => hosts.leader().map(node_id) == Some(*to),
             Step::Change(_) => members.index() > committed && !members.is_joint() && has_leader,
             Step::Outwait => waited_us > outwait_us,

@@ -22,7 +22,7 @@ use super::faults::DiskFault;
 use super::host::{Host, Hosts, node_id};
 use super::network::Network;
 use super::plan::{RunPlan, Stream};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::{KvQuery, KvReply, LIST_MAX};
 use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::event::VoteRefusal;
@@ -218,7 +218,9 @@ impl Healing {
                 let current = self.healed.highest_term(ctx, hosts);
                 // A membership change that began before healing may legitimately remove the leader.
                 if ctx.plan.baseline.is_lossless() && ctx.checker.members().index() == members {
-                    broken(Property::Liveness, || format!("term {term} rises to {current} although nothing is wrong"))?;
+                    violation(Property::Liveness, || {
+                        format!("term {term} rises to {current} although nothing is wrong")
+                    })?;
                 }
                 self.stable = None;
             }
@@ -251,12 +253,12 @@ impl Healing {
                 self.requires_progress = false;
             }
             (Some(reason), None) if ctx.now_us() - self.begun_us.max(self.worked_us) >= timeout_us + STABLE_US => {
-                broken(Property::Liveness, || {
+                violation(Property::Liveness, || {
                     format!("{} s after healing {:?}: {reason}", waited_us / 1_000_000, self.healed.ids())
                 })?;
             }
             (Some(reason), Some((since_us, ..))) if ctx.now_us() - since_us >= timeout_us + STABLE_US => {
-                broken(Property::Liveness, || format!("the healed cluster has stopped working: {reason}"))?;
+                violation(Property::Liveness, || format!("the healed cluster has stopped working: {reason}"))?;
             }
             // The cluster has not recovered yet, or a probe write is in flight.
             (Some(_), _) => {}
@@ -296,7 +298,7 @@ impl Healing {
     /// Checks that no unhealed node is still a leader, if CheckQuorum is enabled.
     fn check_no_unhealed_leader(&self, ctx: &Context<'_>, hosts: &Hosts) -> CheckResult {
         match self.healed.unhealed_leader(ctx, hosts) {
-            Some(host) if self.requires_progress => broken(Property::Liveness, || {
+            Some(host) if self.requires_progress => violation(Property::Liveness, || {
                 format!("{} still leads although no majority has answered it since the core was healed", node_id(host))
             }),
             Some(_) | None => Ok(()),
@@ -315,7 +317,7 @@ impl Healing {
             ctx.coverage.hit_if(Situation::BaselineStalls, baseline.stall_us > 0);
             ctx.coverage.hit_if(Situation::BaselineWrongClock, baseline.clock.is_some());
         }
-        ctx.checker.durability()?;
+        ctx.checker.check_durability()?;
         let query = KvQuery::List { prefix: Bytes::new(), limit: LIST_MAX };
         for (index, host) in hosts.iter().enumerate() {
             let Some((node, machine)) = host.node().and_then(|node| Some((node, node.machine()?))) else { continue };
@@ -324,7 +326,7 @@ impl Healing {
             let expected = ctx.checker.expected_reply(applied, &query);
             if actual.as_ref() != Ok(&expected) {
                 let id = node_id(index);
-                broken(Property::StateMachineSafety, || {
+                violation(Property::StateMachineSafety, || {
                     format!("the state machine of {id} at {applied} has {actual:?}, expected {expected:?}")
                 })?;
             }
@@ -395,5 +397,5 @@ const fn next_check() -> Action {
 /// Returns the time limit for recovery, allowing for the run's slow disks and links. The limit
 /// grows with the log, because a follower may have to receive every entry one at a time.
 fn recovery_timeout_us(ctx: &Context<'_>) -> u64 {
-    RECOVERY_TIMEOUT_US + ctx.plan.baseline.slack_us(SLACK_STEPS + ctx.checker.frontier().0)
+    RECOVERY_TIMEOUT_US + ctx.plan.baseline.slack_us(SLACK_STEPS + ctx.checker.commit_index().0)
 }

@@ -13,7 +13,7 @@
 
 use super::healed_nodes::HealedNodes;
 use super::recovery_timeout_us;
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::ApplyContext;
 use crate::machine::kv::KvCommand;
 use crate::raft::rng::Rng;
@@ -129,7 +129,7 @@ impl Trial {
         let members = healed.working_members(ctx, hosts);
         let host = members[rng.below(members.len() as u64) as usize];
         let node = hosts[host].node_mut()?;
-        let target = if rng.chance(1, 2) && node.damage_log() {
+        let target = if rng.chance(1, 2) && node.corrupt_last_entry() {
             LOG
         } else {
             let machine = node.machine_mut()?;
@@ -168,7 +168,7 @@ impl Trial {
         match *self {
             Self::Partition { leader, term, until_us } => {
                 if hosts[leader].leader_term() != Some(term) {
-                    broken(Property::Liveness, || {
+                    violation(Property::Liveness, || {
                         format!(
                             "{} led {term} and could reach a majority, but members that it could not reach have deposed it",
                             node_id(leader)
@@ -185,7 +185,7 @@ impl Trial {
                     return Ok(false);
                 }
                 if ctx.now_us() >= until_us {
-                    broken(Property::Detection, || {
+                    violation(Property::Detection, || {
                         format!(
                             "the {target} of {} is damaged, but the damage was not detected or not handled",
                             node_id(host)
@@ -210,7 +210,7 @@ impl Trial {
             EventKind::Violated { evidence }
                 if host != damaged && second == (SecondFault::Never { is_outvoted: true }) =>
             {
-                return broken(Property::Evidence, || {
+                return violation(Property::Evidence, || {
                     format!("{} stops, but the {target} of {} is damaged: {evidence}", node_id(host), node_id(damaged))
                 });
             }

@@ -7,12 +7,12 @@
 
 use super::Host;
 use super::Incarnation;
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::KvStore;
 use crate::machine::sessions::SessionLimits;
 use crate::machine::{Frozen, ReplicatedState};
-use crate::node::group::{Group, StoreCall};
-use crate::node::opening::restore;
+use crate::node::group_commit::{Group, StoreCall};
+use crate::node::startup::restore;
 use crate::node::store_notes::StoreNotes;
 use crate::node::writer::Job;
 use crate::node::{NodeInput, read_chunk};
@@ -102,7 +102,7 @@ impl Host {
                     ctx.corruption_detected();
                     return Ok(());
                 }
-                return broken(Property::Assertion, || format!("{}: its store refuses a write: {error}", self.id));
+                return violation(Property::Assertion, || format!("{}: its store refuses a write: {error}", self.id));
             }
             fate = disk_faults.decide(DiskRequest::Sync);
             fate.delay_us = fate.delay_us.map(|us| us + write.delay_us.unwrap_or(0));
@@ -127,7 +127,7 @@ impl Host {
             StoreCall::NoteCommitted(entry) => {
                 incarnation
                     .check_commit_record(entry)
-                    .or_else(|reason| broken(Property::Promise, || format!("{id} {reason}")))?;
+                    .or_else(|reason| violation(Property::Promise, || format!("{id} {reason}")))?;
             }
             StoreCall::BeginQuarantine(_) => {
                 ctx.coverage.hit(Situation::LossReported);
@@ -139,7 +139,8 @@ impl Host {
             }
             StoreCall::EndQuarantine | StoreCall::Persist(_) => {}
         }
-        call.apply(&mut incarnation.storage).or_else(|error| broken(Property::Assertion, || format!("{id}: {error}")))
+        call.apply(&mut incarnation.storage)
+            .or_else(|error| violation(Property::Assertion, || format!("{id}: {error}")))
     }
 
     pub(in crate::sim) fn finish_sync(
@@ -163,7 +164,7 @@ impl Host {
         }
         if result == DiskStatus::Done || survives == Survival::Kept {
             if let Err(error) = incarnation.storage.sync() {
-                broken(Property::Assertion, || format!("{id}: {error}"))?;
+                violation(Property::Assertion, || format!("{id}: {error}"))?;
             }
             if self.is_checked {
                 ctx.checker.synced(id, point.number)?;
@@ -202,7 +203,7 @@ impl Host {
         }
         let written = incarnation.snapshots.write(request.last, frozen);
         let Ok((size_bytes, checksum)) = written else {
-            return broken(Property::Assertion, || format!("{}: {written:?}", self.id)).map(|()| None);
+            return violation(Property::Assertion, || format!("{}: {written:?}", self.id)).map(|()| None);
         };
         ctx.coverage.hit_if(Situation::SnapshotTakenWhileInstalling, incarnation.installing);
         let SnapshotRequest { last, chain, configuration, proposed_at_us } = request;
@@ -227,7 +228,7 @@ impl Host {
             }
             // The snapshot was corrupted after its last chunk was written.
             Err(_) if self.damaged => Ok(Some(self.halt("its snapshot cannot be read"))),
-            Err(error) => broken(Property::Snapshots, || format!("{}: {error}", self.id)).map(|()| None),
+            Err(error) => violation(Property::Snapshots, || format!("{}: {error}", self.id)).map(|()| None),
         }
     }
 

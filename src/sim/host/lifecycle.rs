@@ -5,7 +5,7 @@ use super::disk::rebuild;
 use super::lease_settings::promised_ticks;
 use super::{Host, Hosts, PlannedCrash, node_id};
 use crate::check::trace::TraceRecord;
-use crate::check::{CheckResult, Property, Violation, broken};
+use crate::check::{CheckResult, Property, Violation, violation};
 use crate::machine::ReplicatedState;
 use crate::machine::kv::KvStore;
 use crate::node::Node;
@@ -90,7 +90,7 @@ impl Host {
                     ctx.coverage.hit_if(Situation::SessionRestored, !state.sessions().is_empty());
                     state
                 }
-                Err(error) => return broken(Property::Snapshots, || format!("{id}: {error}")),
+                Err(error) => return violation(Property::Snapshots, || format!("{id}: {error}")),
             },
         };
         let seed = self.seed.wrapping_add(recovered.epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));

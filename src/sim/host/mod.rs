@@ -30,7 +30,7 @@ use super::invariants::{Invariants, VotingPromise};
 use super::plan::{RunPlan, Stream};
 use crate::machine::sessions::Stamp;
 use crate::node::driver::HaltReason;
-use crate::node::group::Group;
+use crate::node::group_commit::Group;
 use crate::node::meters::{Histograms, LogFacts, Metrics};
 use crate::node::tracer::Tracer;
 use crate::node::{Node, NodeInput};
@@ -397,9 +397,9 @@ impl Host {
             tail: node.tail(status.last.index),
             histograms: node.meters().histograms(),
             waiting: node.waiting(),
-            present_version: node.present_version(),
+            present_version: node.required_version(),
             notes: Arc::clone(&self.notes),
-            ended: node.ended(),
+            ended: node.halt_reason(),
             status,
         })
     }

@@ -59,7 +59,7 @@ impl Hosts {
             EventKind::Ignored { why: IgnoreReason::NotReady, .. } => Situation::TransferNotReady,
             EventKind::Committed { index } => {
                 let leads = incarnation.role == Role::Leader;
-                let first = ctx.checker.frontier().next();
+                let first = ctx.checker.commit_index().next();
                 let earlier = *index > first
                     && ctx.checker.term_in_log(node_id(host), first).is_some_and(|term| term < event.term);
                 ctx.coverage.hit_if(Situation::CommitBeforeOwnSync, leads && *index > incarnation.durable);
@@ -86,14 +86,14 @@ impl Hosts {
         let members = incarnation.members.index();
         ctx.coverage.hit_if(Situation::JointAtElection, incarnation.members.is_joint());
         ctx.coverage
-            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= ctx.checker.frontier());
+            .hit_if(Situation::MembersUnsure, members > incarnation.commit && members <= ctx.checker.commit_index());
     }
 }
 
 impl Host {
     fn count_rare_event(&self, ctx: &mut Context<'_>, event: &Event) {
         let Some(incarnation) = &self.running else { return };
-        let is_outdated_term = ctx.checker.committed_term(ctx.checker.frontier()) > Some(event.term);
+        let is_outdated_term = ctx.checker.committed_term(ctx.checker.commit_index()) > Some(event.term);
         let situation = match event.kind {
             EventKind::BecameLeader if is_outdated_term => Situation::LateWinner,
             EventKind::Committed { .. } if is_outdated_term && incarnation.role == Role::Leader => {

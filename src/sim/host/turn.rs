@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::Incarnation;
 use super::{Host, Hosts, node_id};
-use crate::check::{CheckResult, Property, broken};
+use crate::check::{CheckResult, Property, violation};
 use crate::machine::sessions::SessionRequest;
 use crate::node::driver::HaltReason;
 use crate::node::writer::Job;
@@ -68,7 +68,7 @@ impl Host {
         let timing = &mut ctx.timing;
         let Some(incarnation) = &mut self.running else { return Ok(()) };
         let Incarnation { node, tracer, invariants, stamps, .. } = incarnation;
-        node.set_excluded(is_excluded);
+        node.set_rejected_by_peer(is_excluded);
         let inputs = inputs.into_iter().inspect(|input| {
             invariants.input(uptime_us, timeout_us, input);
             if let NodeInput::InSession { ticket, request: SessionRequest::Submit { stamp, .. } } = input {
@@ -86,7 +86,7 @@ impl Host {
             let message = panic.downcast_ref::<String>().map(String::as_str);
             let message =
                 message.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message");
-            return broken(Property::Assertion, || format!("{}: {message}", self.id));
+            return violation(Property::Assertion, || format!("{}: {message}", self.id));
         }
         incarnation.queue_records(uptime_us);
         if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
@@ -126,7 +126,7 @@ impl Host {
         let may_lead = is_modeled && status.is_some_and(|status| ctx.checker.may_lead(status));
         let Some(incarnation) = &mut self.running else { return Ok(()) };
         // A node that has halted on a violation abandons its pending work, so skip its checks.
-        if matches!(incarnation.node.ended(), Some((_, HaltReason::Violation))) {
+        if matches!(incarnation.node.halt_reason(), Some((_, HaltReason::Violation))) {
             return Ok(());
         }
         let holds_lease = incarnation.node.holds_lease();
@@ -146,7 +146,7 @@ impl Host {
             let NodeOutput::Answer(ticket, outcome) = output else { continue };
             match (incarnation.stamps.remove(ticket), outcome) {
                 (Some(stamp), ClientOutcome::SessionExpired) => ctx.checker.sessions().check_expired(stamp)?,
-                (Some(stamp), ClientOutcome::NotApplied { why }) if !why.is_transient() => {
+                (Some(stamp), ClientOutcome::NotApplied { reason: why }) if !why.is_transient() => {
                     ctx.checker.sessions().check_not_applied(stamp, applied_before)?;
                 }
                 _ => {}

@@ -102,7 +102,7 @@ const fn has_started(outcome: Result<NodeId, TransferError>) -> bool {
 
 fn is_refusal(outcome: &ClientOutcome) -> bool {
     match outcome {
-        ClientOutcome::NotApplied { why } => *why != FailureReason::Replaced,
+        ClientOutcome::NotApplied { reason } => *reason != FailureReason::Replaced,
         other => matches!(other, ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. }),
     }
 }

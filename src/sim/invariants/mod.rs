@@ -23,7 +23,7 @@ use requests::Requests;
 use voting::Voting;
 pub(super) use voting::VotingPromise;
 
-use crate::check::{CheckResult, LogBytes, Property, broken};
+use crate::check::{CheckResult, LogBytes, Property, violation};
 use crate::node::inspection::CollectionSizes;
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::{
@@ -280,7 +280,7 @@ impl Step<'_> {
     /// Reports a violation of `property` unless `holds` is true. The message is the node's id
     /// followed by the result of `describe`.
     fn require(&self, property: Property, holds: bool, describe: impl FnOnce() -> String) -> CheckResult {
-        if holds { Ok(()) } else { broken(property, || format!("{} {}", self.after.id, describe())) }
+        if holds { Ok(()) } else { violation(property, || format!("{} {}", self.after.id, describe())) }
     }
 }
 

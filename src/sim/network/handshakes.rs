@@ -131,7 +131,7 @@ impl Handshakes {
     /// returns the member that shows that the cluster already exists.
     pub(in crate::sim) fn check_first_start(&self, hosts: &Hosts, rules: &Rules, host: usize) -> Result<(), NodeId> {
         let founders = &hosts[host].options.configuration;
-        let cluster = cluster_id::of(CLUSTER_NAME, founders, false);
+        let cluster = cluster_id::derive(CLUSTER_NAME, founders, false);
         let mut evidence = FirstStart::new(CLUSTER_NAME, cluster, founders.members());
         for peer in (0..hosts.len()).filter(|peer| dials(hosts, rules, *peer, host)) {
             evidence.on_call(node_id(peer), cluster);

@@ -65,7 +65,7 @@ impl Network {
         }
         self.message_faults.save_for_replay(&envelope);
         let fate = self.link_faults.decide(from, to, kind, ctx.now_us());
-        match self.link_faults.queue(from, to, envelope.message.cost_bytes(), ctx.now_us(), fate) {
+        match self.link_faults.limit_bandwidth(from, to, envelope.message.cost_bytes(), ctx.now_us(), fate) {
             Fate::Drop { reason } => {
                 if let Some(tap) = &mut self.tap {
                     tap.record_dropped(&envelope, ctx.now_us(), reason);

@@ -126,7 +126,7 @@ impl<'a> Interventions<'a> {
     /// Records the commit progress, and submits a background write to every leader.
     pub(super) fn submit_background_write(&mut self, ctx: &mut Context<'_>, hosts: &mut Hosts) -> Vec<Action> {
         ctx.schedule(WRITE_INTERVAL_US, SimEvent::Observer(ObserverEvent::BackgroundWrite));
-        let committed = ctx.checker.frontier();
+        let committed = ctx.checker.commit_index();
         let now_us = ctx.now_us();
         if let Some(observation) = self.observation.as_mut().filter(|observation| committed > observation.committed) {
             observation.waited_us = observation.waited_us.max(now_us - observation.committed_us);
@@ -141,7 +141,7 @@ impl<'a> Interventions<'a> {
         for host in hosts.iter_mut().filter(|host| host.node().is_some_and(|node| accepts_writes(node.status()))) {
             // No client waits for this write, so register its outcome as unknown.
             ctx.checker.invoked(u64::MAX, Some(&command));
-            ctx.checker.unknown(u64::MAX);
+            ctx.checker.outcome_unknown(u64::MAX);
             actions.push(host.request(|ticket| NodeInput::Submit { ticket, command: command.clone() }));
         }
         actions
@@ -181,7 +181,7 @@ impl<'a> Interventions<'a> {
         for_us: u64,
     ) -> Vec<Action> {
         let for_us = for_us + STALL_THRESHOLD_US + ctx.plan.baseline.slack_us(SLACK_STEPS);
-        let committed = ctx.checker.frontier();
+        let committed = ctx.checker.commit_index();
         self.observation = Some(Observation { committed, committed_us: ctx.now_us(), waited_us: 0 });
         self.request = None;
         self.was_refused = false;

@@ -115,7 +115,7 @@ impl<'a> Stalls<'a> {
         Self::schedule_poll(ctx);
         let first_write_us = clients.take_first_write_us();
         self.awaited_us = self.awaited_us.or(first_write_us);
-        let committed = ctx.checker.frontier();
+        let committed = ctx.checker.commit_index();
         if committed > self.committed {
             self.committed = committed;
             self.committed_us = ctx.now_us();

@@ -145,7 +145,7 @@ fn snapshot_compacts_log(fixture: &Fixture<'_>) {
     put(store.as_mut(), &[log.append(1, 20, 10)]);
     let meta = log.meta(15, b"first body");
     assert_eq!(write_body(store.as_ref(), meta.last, b"first body"), (meta.size_bytes, meta.checksum));
-    put(store.as_mut(), &[log.take(&meta, 10)]);
+    put(store.as_mut(), &[log.take_snapshot(&meta, 10)]);
     drop(store);
 
     let mut store = fixture.open();
@@ -157,7 +157,7 @@ fn snapshot_compacts_log(fixture: &Fixture<'_>) {
     put(store.as_mut(), &[log.append(2, 10, 10)]);
     let newer = log.meta(30, b"second");
     write_body(store.as_ref(), newer.last, b"second");
-    put(store.as_mut(), &[log.take(&newer, 30)]);
+    put(store.as_mut(), &[log.take_snapshot(&newer, 30)]);
     drop(store);
     let mut store = fixture.open();
     let recovered = load(store.as_mut());
@@ -178,7 +178,7 @@ fn local_snapshot_overrides_partial_transfer(fixture: &Fixture<'_>) {
     let meta = log.meta(10, b"all of it");
     put(store.as_mut(), &[log.receive(meta.last, b"all")]);
     write_body(store.as_ref(), meta.last, b"all of it");
-    put(store.as_mut(), &[log.take(&meta, 5)]);
+    put(store.as_mut(), &[log.take_snapshot(&meta, 5)]);
     assert_eq!(read_body(store.as_ref(), &meta), b"all of it");
     drop(store);
     let mut store = fixture.open();
@@ -249,7 +249,7 @@ fn body_is_read_in_chunks(fixture: &Fixture<'_>) {
     put(store.as_mut(), &[log.append(1, 2, 10)]);
     let meta = log.meta(2, b"0123456789");
     write_body(store.as_ref(), meta.last, b"0123456789");
-    put(store.as_mut(), &[log.take(&meta, 2)]);
+    put(store.as_mut(), &[log.take_snapshot(&meta, 2)]);
     let snapshots = store.snapshots();
     let read = |offset, length| snapshots.read(&meta, offset, length).expect("the body should be readable");
     assert_eq!(read(0, 4), "0123");
@@ -295,7 +295,7 @@ fn random_history_survives_reopen(fixture: &Fixture<'_>) {
                     let meta = log.meta(at, b"ours");
                     bodies.push(meta.last);
                     let compact_to = log.base.position.index.0 + rng.below(at - log.base.position.index.0) + 1;
-                    log.take(&meta, compact_to)
+                    log.take_snapshot(&meta, compact_to)
                 }
                 8 if rng.chance(1, 4) => {
                     term += 1;
@@ -341,7 +341,7 @@ fn open_verifies_body(fixture: &Fixture<'_>) {
     let meta = log.meta(2, b"body");
     let missing = log.meta(3, b"body");
     write_body(store.as_ref(), meta.last, b"body");
-    put(store.as_mut(), &[log.take(&meta, 1)]);
+    put(store.as_mut(), &[log.take_snapshot(&meta, 1)]);
     for (field, wrong) in [
         ("checksum", SnapshotMeta { checksum: Digest(meta.checksum.0 ^ 1), ..meta.clone() }),
         ("size", SnapshotMeta { size_bytes: meta.size_bytes + 1, ..meta.clone() }),

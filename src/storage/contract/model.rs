@@ -94,7 +94,7 @@ impl Log {
     }
 
     /// Records a snapshot whose body is already written, and compacts the log up to `compact_to`.
-    pub fn take(&mut self, meta: &SnapshotMeta, compact_to: u64) -> Persist {
+    pub fn take_snapshot(&mut self, meta: &SnapshotMeta, compact_to: u64) -> Persist {
         if let Some(at) = self.entries.iter().position(|entry| entry.index.0 == compact_to) {
             self.base = Base { position: self.entries[at].position(), chain: self.entries[at].chain };
             self.entries.drain(..=at);

@@ -94,7 +94,7 @@ fn invalid_write_poisons_store(fixture: &dyn Fixture) {
         let mut far = log.clone();
         far.append(1, 5, 1);
         let meta = far.meta(10, b"");
-        far.take(&meta, 5)
+        far.take_snapshot(&meta, 5)
     };
     let beyond =
         Persist { compact_to: Some(Base { position: LogPosition::new(9, 1), ..Base::default() }), ..log.persist() };
@@ -337,7 +337,7 @@ fn memory_store_rejects_corrupt_snapshot() {
     put(&mut store, &[log.append(1, 9, 10)]);
     let meta = log.meta(5, b"body");
     write_body(&store, meta.last, b"body");
-    put(&mut store, &[log.take(&meta, 5)]);
+    put(&mut store, &[log.take_snapshot(&meta, 5)]);
     disk.rot_snapshots();
     assert!(store.snapshots().open(&meta).is_err());
     drop(store);

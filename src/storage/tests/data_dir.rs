@@ -166,7 +166,7 @@ fn database_with_newer_records_is_rejected_unmodified() {
         for _ in 0..2 {
             let error = try_open(&dir).unwrap_err();
             assert!(matches!(error, StorageError::NewerData { .. }), "{error}");
-            assert_eq!(HaltReason::of(&error), HaltReason::Newer);
+            assert_eq!(HaltReason::from_storage_error(&error), HaltReason::Newer);
         }
         assert!(!dir.join("db.broken-1").exists());
         write_as_version(&dir, keyspace, key, |version| version - 1);

@@ -224,7 +224,7 @@ fn with_snapshot(root: &Path, compact_to: u64) -> (PathBuf, Log) {
     let mut store = open(&dir);
     let meta = log.meta(15, b"the state at fifteen");
     write_body(&store, meta.last, b"the state at fifteen");
-    put(&mut store, &[log.take(&meta, compact_to)]);
+    put(&mut store, &[log.take_snapshot(&meta, compact_to)]);
     (dir, log)
 }
 
@@ -329,7 +329,7 @@ fn compaction_frees_disk_space_and_keeps_later_entries() {
         let last = log.last().index.0;
         let meta = log.meta(last, b"all");
         write_body(&store, meta.last, b"all");
-        put(&mut store, &[log.take(&meta, last - 100)]);
+        put(&mut store, &[log.take_snapshot(&meta, last - 100)]);
         if tables() < 25 << 20 {
             break;
         }
@@ -348,7 +348,7 @@ fn compacted_entries_do_not_reappear_after_restart() {
     put(&mut store, &[log.append(1, 5_000, 4)]);
     let meta = log.meta(5_000, b"all");
     write_body(&store, meta.last, b"all");
-    put(&mut store, &[log.take(&meta, 5_000)]);
+    put(&mut store, &[log.take_snapshot(&meta, 5_000)]);
     drop(store);
     let mut store = open(&dir);
     log.assert_is(&load(&mut store));
@@ -440,13 +440,13 @@ fn space_of_superseded_large_snapshot_is_freed() {
     let old = log.meta(1, body);
     let new = log.meta(2, body);
     write_body(&store, old.last, body);
-    put(&mut store, &[log.take(&old, 1)]);
+    put(&mut store, &[log.take_snapshot(&old, 1)]);
     store.snapshots().read(&old, 0, 1).unwrap();
     let file = File::open(fs::read_dir(dir.join("snap")).unwrap().next().unwrap().unwrap().path()).unwrap();
     assert_eq!(file.metadata().unwrap().len(), old.size_bytes);
 
     write_body(&store, new.last, body);
-    put(&mut store, &[log.take(&new, 2)]);
+    put(&mut store, &[log.take_snapshot(&new, 2)]);
     assert!(store.snapshots().read(&old, 0, 1).is_err(), "the old snapshot should not be kept open");
     until("the old snapshot is freed", || (file.metadata().unwrap().len() == 0).then_some(()));
     assert_eq!(read_body(&store, &new).len(), LARGE_BYTES);

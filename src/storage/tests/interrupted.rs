@@ -62,7 +62,7 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     let write = log.replace(10, 2, 0);
     step(None, write, &log);
     let meta = log.meta(8, b"eight");
-    let write = log.take(&meta, 5);
+    let write = log.take_snapshot(&meta, 5);
     step(Some(b"eight"), write, &log);
     let write = log.append(2, 4, 30);
     step(None, write, &log);

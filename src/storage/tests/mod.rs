@@ -7,7 +7,7 @@ mod faults;
 mod fence;
 mod fjall;
 mod interrupted;
-mod known;
+mod peer_stores;
 mod recorded_files;
 mod simulator;
 mod torture;

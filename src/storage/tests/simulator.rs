@@ -230,7 +230,7 @@ fn group(rng: &mut Rng, log: &mut Log) -> WriteGroup {
                     log.append(term, 1, 30)
                 } else {
                     group.bodies.push((meta.last, body));
-                    log.take(&meta, first - 1 + rng.below(at - first + 2))
+                    log.take_snapshot(&meta, first - 1 + rng.below(at - first + 2))
                 }
             }
             6 => {

@@ -32,7 +32,7 @@ fn small_store(root: &Path) -> (PathBuf, Log) {
     let body = b"a body that is long enough to be hit as often as other files are hit";
     let meta = log.meta(15, body);
     write_body(&store, meta.last, body);
-    put(&mut store, &[log.take(&meta, 10)]);
+    put(&mut store, &[log.take_snapshot(&meta, 10)]);
     put(&mut store, &[log.append(3, 10, 300)]);
     drop(store);
     // Reopen the store once, which trims the journal's preallocated zeros.

@@ -93,7 +93,7 @@ async fn accept_handshake(
             if !shared.roster.is_id_available(theirs.from) {
                 return Err(PeerRefusal::Store);
             }
-        } else if !shared.roster.admits(theirs.from, NodeInfo::decode(&theirs.more).membership.as_ref()) {
+        } else if !shared.roster.admits(theirs.from, NodeInfo::decode(&theirs.metadata).membership.as_ref()) {
             return Err(PeerRefusal::NotAMember);
         }
         if name.is_some_and(|name| !name.is(theirs.from)) {

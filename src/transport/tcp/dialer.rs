@@ -154,7 +154,7 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
         HandshakeError::RefusedThere(refusal) => {
             return refused(refusal, refusal.explain_refused_by_peer(peer, peer_address));
         }
-        HandshakeError::Frame(FrameError::Wire(error)) => CertificateRejection::of(error),
+        HandshakeError::Frame(FrameError::Wire(error)) => CertificateRejection::from_error(error),
         HandshakeError::Frame(FrameError::Tls) => {
             return alarm(format!("{peer} at {peer_address} uses TLS, but this node does not: {TLS_MISMATCH_ADVICE}"));
         }

@@ -13,7 +13,7 @@
 //! frames ([`Negotiated::seed`]). A side that refuses sends the reason before it closes.
 //!
 //! The encodings of [`PeerHello`], [`HelloReply`], [`NonceProof`], [`HandshakeEnd`] and
-//! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::more`] instead.
+//! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::metadata`] instead.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -64,7 +64,8 @@ pub struct PeerHello {
     /// A random value for each connection, which the other side must echo.
     pub nonce: u128,
     /// The sender's encoded [`NodeInfo`](super::node_info::NodeInfo). Readers skip unknown parts.
-    pub more: Bytes,
+    #[serde(rename = "more")]
+    pub metadata: Bytes,
 }
 
 impl PeerHello {
@@ -89,7 +90,7 @@ impl PeerHello {
     /// Reduces this hello to the fields that a joining node may see: the cluster id and the node
     /// ids.
     fn into_introduction(self) -> Self {
-        Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, more: Bytes::new(), ..self }
+        Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, metadata: Bytes::new(), ..self }
     }
 }
 

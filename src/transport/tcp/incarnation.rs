@@ -58,7 +58,7 @@ impl PeerIdentity {
         } else if hello.epoch < newest.epoch {
             outdated
         } else if hello.epoch > newest.epoch {
-            let is_copy = mutant!("accept_old_data_dir", NodeInfo::decode(&hello.more).contradicts(newest), false);
+            let is_copy = mutant!("accept_old_data_dir", NodeInfo::decode(&hello.metadata).contradicts(newest), false);
             if is_copy { outdated } else { Comparison::Newer }
         } else if hello.boot == newest.boot {
             Comparison::Current
@@ -112,7 +112,7 @@ impl PeerStoreRecord {
             boot: current.boot,
             control: String::new(),
             nonce: 0,
-            more: NodeInfo::new(incarnations, Vec::new(), String::new()).encode(),
+            metadata: NodeInfo::new(incarnations, Vec::new(), String::new()).encode(),
         };
         match self.0.compare(&hello, false) {
             Comparison::Current => Ok(()),

@@ -46,7 +46,7 @@ fn request(node: NodeId, nonce: u128) -> PeerHello {
         boot: 0,
         control: String::new(),
         nonce,
-        more: Bytes::new(),
+        metadata: Bytes::new(),
     }
 }
 

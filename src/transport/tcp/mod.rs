@@ -91,11 +91,11 @@ pub struct TcpSpec {
     /// The TLS configuration, or `None` for plain TCP.
     pub tls: Option<Arc<Tls>>,
     /// The durable record of the peers' store ids.
-    pub known: Arc<dyn KnownPeers>,
+    pub peer_records: Arc<dyn KnownPeers>,
     /// Named settings that should be equal on all nodes. A peer that differs raises an alarm.
     pub settings: Vec<(String, String)>,
     /// This node's raft-tui version.
-    pub program: String,
+    pub release: String,
     /// The newest peer protocol version that this node offers.
     pub version: u16,
 }
@@ -230,7 +230,7 @@ impl LocalNode {
             boot: self.incarnation.boot,
             control: shared.spec.control.clone(),
             nonce: random::id(),
-            more: info.encode(),
+            metadata: info.encode(),
         }
     }
 }
@@ -260,7 +260,7 @@ struct Shared {
 impl Shared {
     /// Builds the metadata that this node sends in handshakes, given its recent runs.
     fn node_info(&self, incarnations: &[Incarnation]) -> NodeInfo {
-        NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.program.clone())
+        NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.release.clone())
     }
 
     /// Whether an outgoing message may be sent. It must be addressed to a peer, and carry this
@@ -316,7 +316,7 @@ impl Shared {
             peer.record_restart(hello);
         }
         peer.set_control(control);
-        let info = NodeInfo::decode(&hello.more);
+        let info = NodeInfo::decode(&hello.metadata);
         let claimed = info.membership.iter().map(|membership| &membership.address).chain(&info.listens);
         self.roster.record_announced(peer.id, claimed.map(|address| resolve_wildcard(address, host)).collect());
         peer.set_info(info);
@@ -331,7 +331,7 @@ impl Shared {
 
     /// Records that a peer has completed a handshake with this node.
     async fn on_accepted_by(&self, hello: &PeerHello) {
-        let committed = NodeInfo::decode(&hello.more).committed_members;
+        let committed = NodeInfo::decode(&hello.metadata).committed_members;
         let configuration = self.roster.configuration();
         self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &configuration)).await;
     }
@@ -340,14 +340,14 @@ impl Shared {
     fn receive_probe(&self, peer: &Peer, probe: Probe) {
         let is_cut = self.delay_line.lock().rules().is_cut(peer.id, self.spec.node);
         if !is_cut {
-            let now = ClockReading { now_us: self.spec.clock.now().as_micros(), clock_us: self.roster.clock_us() };
+            let now = ClockReading { now_us: self.spec.clock.now().as_micros(), unix_us: self.roster.unix_us() };
             peer.prober().receive(probe, now);
         }
     }
 
     /// Records a peer's identity, syncing it to disk if it has changed.
     async fn remember(&self, identity: KnownPeer) -> Result<(), PeerRefusal> {
-        let known = Arc::clone(&self.spec.known);
+        let known = Arc::clone(&self.spec.peer_records);
         let node = identity.node;
         match tokio::task::spawn_blocking(move || known.remember(&identity)).await {
             Ok(Ok(())) => Ok(()),
@@ -469,7 +469,7 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
         address,
         roster,
         handshakes: Arc::new(PendingHandshakes::new(HANDSHAKE_LIMITS)),
-        exclusion: Exclusion::new(Arc::clone(&spec.known)),
+        exclusion: Exclusion::new(Arc::clone(&spec.peer_records)),
         committed: Mutex::default(),
         halt: OnceLock::new(),
         malformed: AtomicU64::new(0),
@@ -556,7 +556,7 @@ impl Peers {
         let shared = self.shared();
         let (inbox, incoming) = mpsc::channel(INBOX_CAPACITY);
         // If the store has not recorded this start, generate a random boot id to identify it.
-        let mut incarnations = shared.spec.known.incarnations();
+        let mut incarnations = shared.spec.peer_records.incarnations();
         if incarnations.last().is_none_or(|last| last.epoch != epoch) {
             incarnations.push(Incarnation { epoch, boot: random::id() });
         }
@@ -631,7 +631,7 @@ impl Peers {
 
     /// Returns the link measurements for each peer that supports probes.
     #[must_use]
-    pub fn probed(&self) -> Vec<LinkMeasurements> {
+    pub fn link_measurements(&self) -> Vec<LinkMeasurements> {
         let now_us = self.shared().spec.clock.now().as_micros();
         let peers = self.shared().roster.all();
         let probed = peers.iter().filter(|peer| peer.supports_probes());

@@ -1,4 +1,4 @@
-//! Optional node metadata, sent in [`PeerHello::more`](super::handshake::PeerHello::more).
+//! Optional node metadata, sent in [`PeerHello::metadata`](super::handshake::PeerHello::more).
 //!
 //! The encoding is a list of tagged parts, so that new versions can add parts. A reader skips any
 //! part that it does not know or cannot decode. No part is enough by itself to establish a peer's

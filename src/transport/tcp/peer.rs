@@ -459,7 +459,7 @@ impl Peer {
             dropped: Dropped {
                 by_age: counts.by_age.load(Relaxed),
                 by_inbox: counts.by_inbox.load(Relaxed),
-                unfit: counts.unfit.load(Relaxed),
+                invalid: counts.unfit.load(Relaxed),
                 forged: counts.forged.load(Relaxed),
                 ..Dropped::default()
             },

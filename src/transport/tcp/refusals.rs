@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use super::KnownPeers;
 use super::handshake::PeerRefusal;
 use super::node_info::MemberIds;
-use crate::raft::{Configuration, NodeId, names};
+use crate::raft::{Configuration, NodeId, format_node_ids};
 use crate::util::mutants::mutant;
 
 /// The peers that have rejected this node's data directory as wiped or outdated.
@@ -134,7 +134,7 @@ impl Exclusion {
             format!(
                 "this node neither votes nor serves, because its data directory is not the one known to {}: use `member replace`, \
                  or, if a majority is affected, stop those nodes and run `raft-tui recover` on an intact one",
-                names(&refused_by)
+                format_node_ids(&refused_by)
             )
         })
     }

@@ -90,7 +90,7 @@ impl Roster {
             directory: Directory::new(spec.peers.clone(), spec.previous_addresses.clone()),
             seeds: spec.seeds.clone(),
         };
-        let roster = Self { node: spec.node, peer_records: Arc::clone(&spec.known), state: Mutex::new(state) };
+        let roster = Self { node: spec.node, peer_records: Arc::clone(&spec.peer_records), state: Mutex::new(state) };
         let mut state = lock(&roster.state);
         for id in spec.peers.keys().filter(|id| **id != spec.node) {
             roster.add_peer(&mut state, *id);
@@ -251,7 +251,7 @@ impl Receivers for Arc<Roster> {
         }
     }
 
-    fn clock_us(&self) -> Option<u64> {
+    fn unix_us(&self) -> Option<u64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Some(now.as_micros() as u64)
     }

@@ -65,7 +65,7 @@ fn assert_golden(name: &str, description: &str, bytes: &[u8]) {
 #[test]
 fn peer_frames_match_golden_files() {
     let more = Bytes::from_static(b"later");
-    let ours = PeerHello { versions: (1, 300), epoch: Epoch(70_000), more, ..hello(N1, N2) };
+    let ours = PeerHello { versions: (1, 300), epoch: Epoch(70_000), metadata: more, ..hello(N1, N2) };
     assert_golden("hello", "PeerHello", &framed(&ours, 0));
     assert_golden(
         "reply_hello",
@@ -109,8 +109,9 @@ fn peer_frames_match_golden_files() {
     assert_golden("ping", "PeerFrame::Ping, seed 5", &framed(&PeerFrame::Ping(300), 5));
     let addresses = vec![(N1, "10.0.0.1:7001".to_owned()), (N2, "10.0.0.2:7001".to_owned())];
     assert_golden("addresses", "PeerFrame::Addresses, seed 5", &framed(&PeerFrame::Addresses(addresses), 5));
-    let received = Some(ReceivedProbes { start: 9, number: 300, ago_us: 70_000, lost: ProbeLoss { lost: 3, of: 32 } });
-    let probe = Probe { start: 7, number: 300, clock_us: Some(1 << 50), received };
+    let received =
+        Some(ReceivedProbes { start: 9, number: 300, ago_us: 70_000, lost: ProbeLoss { lost: 3, total: 32 } });
+    let probe = Probe { start: 7, number: 300, unix_us: Some(1 << 50), received };
     assert_golden("probe", "PeerFrame::Probe, seed 5", &framed(&PeerFrame::Probe(probe), 5));
     assert_golden("pong", "Pong, seed 5", &framed(&Pong(300), 5));
 }
@@ -130,7 +131,7 @@ fn longest_hello_fits_in_handshake_frame() {
         store: u128::MAX,
         boot: u128::MAX,
         nonce: u128::MAX,
-        more: vec![0; node_info::BYTES_MAX].into(),
+        metadata: vec![0; node_info::BYTES_MAX].into(),
         ..hello(N1, N2)
     };
     let reply = HelloReply::Hello { version: u16::MAX, echo: u128::MAX, hello: longest };

@@ -239,11 +239,11 @@ async fn probes_measure_links_without_counting_as_messages() {
     for _ in 0..10 {
         sleep(Duration::from_secs(1)).await;
     }
-    let probed = |node: NodeId, peer: NodeId| mesh.probed(node).into_iter().find(|link| link.peer == peer);
+    let probed = |node: NodeId, peer: NodeId| mesh.link_measurements(node).into_iter().find(|link| link.peer == peer);
     let one = probed(N1, N2).unwrap();
     let two_of_one = probed(N2, N1).unwrap();
     assert!(one.heard_at_us.is_some() && two_of_one.heard_at_us.is_none(), "{one:?} {two_of_one:?}");
-    assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.of));
+    assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.total));
     // Node 3 was never attached.
     assert_eq!(probed(N1, N3).map(|link| link.heard_at_us), Some(None));
     assert!(two.incoming.try_recv().is_err() && mesh.totals().is_empty());

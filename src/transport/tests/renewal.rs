@@ -186,17 +186,17 @@ fn expiry_date_is_parsed_only_from_well_formed_certificates() {
         params.not_before = date_time_ymd(1970, 1, 1);
         params.not_after = at;
         let der = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
-        let expiry = Expiry::of(&der).unwrap();
+        let expiry = Expiry::from_der(&der).unwrap();
         assert_eq!(
             (expiry.to_string(), i64::try_from(expiry.seconds()).unwrap()),
             (text.to_owned(), at.unix_timestamp())
         );
         for length in 0..der.len() {
-            assert_eq!(Expiry::of(&der[..length]), None, "cut to {length}");
+            assert_eq!(Expiry::from_der(&der[..length]), None, "cut to {length}");
             let mut altered = der.clone();
             altered[length] ^= 0xFF;
             // Any result is fine, as long as parsing does not panic.
-            let _ = Expiry::of(&altered);
+            let _ = Expiry::from_der(&altered);
         }
     }
 }
@@ -227,7 +227,7 @@ async fn console_reports_expired_node_certificate() {
     authority.sign(N1, yesterday());
     let tls = authority.load(N1);
     let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
-    let trusting = Tls::trusting(&authority.file("ca.pem")).unwrap();
+    let trusting = Tls::load_ca_only(&authority.file("ca.pem")).unwrap();
     let console = Connection::open(ConnectionSpec {
         tls: Some(Arc::new(trusting)),
         ..scripted::spec(listener.address().to_string())
@@ -252,7 +252,7 @@ async fn console_reloads_ca_file_after_rejecting_node_certificate() {
     let tls = authority.load(N1);
     let mut listener = Tcp.listen("127.0.0.1:0").await.unwrap();
     let trusted_ca = other.file("ca.pem");
-    let trusting = Tls::trusting(&trusted_ca).unwrap();
+    let trusting = Tls::load_ca_only(&trusted_ca).unwrap();
     let console = Connection::open(ConnectionSpec {
         tls: Some(Arc::new(trusting)),
         ..scripted::spec(listener.address().to_string())

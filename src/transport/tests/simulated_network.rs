@@ -88,7 +88,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Ar
             let epoch = Epoch(observations.incarnations.fetch_add(1, Relaxed) + 1);
             let peers = [N1, N2, N3].map(|id| (id, format!("{id}:7000"))).into();
             let listen = PORT.to_owned();
-            let peers = open(TcpSpec { listen, peers, known, ..spec(Simulated, node) }).await?;
+            let peers = open(TcpSpec { listen, peers, peer_records: known, ..spec(Simulated, node) }).await?;
             let mut link = peers.attach(epoch, store(node));
             for number in 1.. {
                 sleep(Duration::from_millis(interval_ms)).await;
@@ -101,7 +101,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Ar
                 }
                 *observations.view.lock().unwrap() = peers.view();
                 *observations.alarms.lock().unwrap() = peers.alarms();
-                *observations.probed.lock().unwrap() = peers.probed();
+                *observations.probed.lock().unwrap() = peers.link_measurements();
             }
             Ok(())
         }
@@ -244,7 +244,7 @@ fn dialer(sim: &mut Sim<'static>, versions: (u16, u16)) -> Arc<Mutex<Option<Resu
                 }
             };
             let more = bytes::Bytes::from_static(b"what version 2 adds");
-            let handshake = handshake_as(wire, PeerHello { versions, more, ..hello(N2, N1) }).await;
+            let handshake = handshake_as(wire, PeerHello { versions, metadata: more, ..hello(N2, N1) }).await;
             match handshake {
                 Ok((_reader, mut writer, negotiated)) => {
                     *result.lock().unwrap() = Some(Ok(negotiated.version));

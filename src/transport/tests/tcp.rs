@@ -14,7 +14,7 @@ use crate::raft::{
     Configuration, Digest, Envelope, Epoch, Index, LogPosition, MemberChange, Message, MessageKind, NodeId,
     SnapshotMeta, Term,
 };
-use crate::storage::known::KnownStores;
+use crate::storage::peer_stores::PeerStores;
 use crate::support::mutants;
 use crate::support::node_dirs::{copy, created_dir};
 use crate::support::wait::until_async;
@@ -213,7 +213,7 @@ async fn node_with_different_store_is_refused() {
     let book = AddressBook::default();
     let known = Arc::new(MemoryPeers::default());
     known.remember(&KnownPeer { node: N2, store: 5, control: String::new(), incarnation: None }).unwrap();
-    let mut one = Endpoint::open(&book, TcpSpec { known, ..spec(book.clone(), N1) }).await;
+    let mut one = Endpoint::open(&book, TcpSpec { peer_records: known, ..spec(book.clone(), N1) }).await;
     let mut two = Endpoint::plain(&book, N2).await;
     assert_refused(
         &mut one,
@@ -233,8 +233,8 @@ async fn recorded_peer_identities_survive_restart() {
     let book = AddressBook::default();
     let dir = tempfile::tempdir().unwrap();
     let persistent_spec = || {
-        let known = Arc::new(KnownStores::open(dir.path()).unwrap());
-        TcpSpec { known, ..spec(book.clone(), N1) }
+        let known = Arc::new(PeerStores::open(dir.path()).unwrap());
+        TcpSpec { peer_records: known, ..spec(book.clone(), N1) }
     };
     let mut two = Endpoint::plain(&book, N2).await;
     let mut one = Endpoint::open(&book, persistent_spec()).await;
@@ -323,10 +323,10 @@ async fn two_processes_with_same_identity_are_refused_until_restart() {
 
 /// Starts a node on the given data directory, in its next epoch.
 async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
-    let known = KnownStores::open(dir).unwrap();
+    let known = PeerStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
     known.record_incarnation(epoch).unwrap();
-    Endpoint::start(book, TcpSpec { known: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
+    Endpoint::start(book, TcpSpec { peer_records: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
 }
 
 #[tokio::test]
@@ -402,9 +402,11 @@ async fn setting_and_version_mismatches_raise_alarms() {
     let mut one =
         Endpoint::open(&book, TcpSpec { settings: settings_with_pace("real"), ..spec(book.clone(), N1) }).await;
     let program = "0.2.0".to_owned();
-    let mut two =
-        Endpoint::open(&book, TcpSpec { settings: settings_with_pace("1/10"), program, ..spec(book.clone(), N2) })
-            .await;
+    let mut two = Endpoint::open(
+        &book,
+        TcpSpec { settings: settings_with_pace("1/10"), release: program, ..spec(book.clone(), N2) },
+    )
+    .await;
     wait_for_delivery(&mut two, &mut one).await;
     wait_for_delivery(&mut one, &mut two).await;
     let alarm = "n2 runs with --pace 1/10, this node with real: use the same value on all nodes";
@@ -633,7 +635,8 @@ async fn moved_node_is_dialed_at_new_address() {
 #[tokio::test]
 async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
     let (_book, one, two, three) = three_connected_nodes().await;
-    let link = |endpoint: &Endpoint, peer| endpoint.peers.probed().into_iter().find(|link| link.peer == peer);
+    let link =
+        |endpoint: &Endpoint, peer| endpoint.peers.link_measurements().into_iter().find(|link| link.peer == peer);
     let is_measured = |endpoint: &Endpoint, peer| link(endpoint, peer).is_some_and(|link| link.round_trip_us.is_some());
     until_async("all are measured", || is_measured(&one, N2) && is_measured(&two, N1) && is_measured(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();

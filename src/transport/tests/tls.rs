@@ -129,7 +129,7 @@ async fn console_certificate_is_optional_but_verified() {
     let dir = generate_certs();
     let other = generate_certs();
     let node = load(&dir, "n1");
-    for console in [Tls::trusting(&file(&dir, "ca.pem")).unwrap(), load(&dir, "n3")] {
+    for console in [Tls::load_ca_only(&file(&dir, "ca.pem")).unwrap(), load(&dir, "n3")] {
         let (dialed, accepted) = pair().await;
         let (console, node) = tokio::join!(console.connect(dialed), node.accept_console(accepted));
         let (mut console, name) = console.unwrap();
@@ -143,7 +143,7 @@ async fn console_certificate_is_optional_but_verified() {
     }
     // The console rejects a node whose CA it does not trust.
     let (dialed, accepted) = pair().await;
-    let stranger = Tls::trusting(&file(&other, "ca.pem")).unwrap();
+    let stranger = Tls::load_ca_only(&file(&other, "ca.pem")).unwrap();
     let (console, _) = tokio::join!(stranger.connect(dialed), node.accept_console(accepted));
     assert!(console.is_err());
     // The node rejects a console certificate from an untrusted CA, though the console may only
@@ -153,7 +153,7 @@ async fn console_certificate_is_optional_but_verified() {
     let (_, node) = tokio::join!(mixed.connect(dialed), node.accept_console(accepted));
     assert!(node.is_err());
     let (dialed, _) = pair().await;
-    assert!(Tls::trusting(&file(&dir, "ca.pem")).unwrap().accept_peer(dialed).await.is_err());
+    assert!(Tls::load_ca_only(&file(&dir, "ca.pem")).unwrap().accept_peer(dialed).await.is_err());
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::widgets::{Span, span};
 use crate::insight;
 use crate::insight::logs::{Cell, cell};
 use crate::model::{EntryContent, Topic};
-use crate::raft::{Index, NodeId, names};
+use crate::raft::{Index, NodeId, format_node_ids};
 use crate::tui::clean::clean;
 use crate::tui::layout;
 use crate::tui::state::State;
@@ -47,8 +47,8 @@ fn acknowledged(state: &State, context: &Context<'_>, index: Index) -> Option<St
         known.entry(state.told.on_disk_us(node, index)).or_default().push(node);
     }
     let by = |(us, nodes): (&Option<u64>, &Vec<NodeId>)| match us {
-        Some(us) => format!("{} by {}", names(nodes), clock(*us)),
-        None => names(nodes),
+        Some(us) => format!("{} by {}", format_node_ids(nodes), clock(*us)),
+        None => format_node_ids(nodes),
     };
     Some(known.iter().map(by).collect::<Vec<_>>().join(", "))
 }

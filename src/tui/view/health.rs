@@ -95,7 +95,9 @@ pub(super) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         _ => None,
     });
     let (nodes, reasons): (Vec<_>, Vec<_>) = halted.unzip();
-    all.extend(reasons.first().map(|why| bad(GROWS, format!("{} HALTED", crate::raft::names(&nodes)), clean(why))));
+    all.extend(
+        reasons.first().map(|why| bad(GROWS, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), clean(why))),
+    );
     all.extend(view.alarms.first().map(|alarm| bad(8, format!("ALARMS {}", view.alarms.len()), alarm_words(alarm))));
     if let Some(first) = view.faults.first() {
         let (count, style) = (counted(view.faults.len(), "fault", "faults"), theme.style(Slot::Warn));

@@ -9,22 +9,23 @@ use super::widgets::Span;
 use crate::insight::stepped_down;
 use crate::model::{Metrics, NodeView, OwnReport, Surroundings, Traffic};
 use crate::raft::status::Status;
-use crate::raft::{Configuration, names};
+use crate::raft::{Configuration, format_node_ids};
 use crate::tui::clean::clean;
 use crate::tui::theme::Slot;
 use crate::util::units::{age, counted, duration, size};
 
 fn members(configuration: &Configuration) -> String {
     let before = if configuration.is_joint() {
-        format!(", outgoing voters {}", names(configuration.outgoing()))
+        format!(", outgoing voters {}", format_node_ids(configuration.outgoing()))
     } else {
         String::new()
     };
     let learners = match configuration.learners() {
         [] => String::new(),
-        learners => format!(", learners {}", names(learners)),
+        learners => format!(", learners {}", format_node_ids(learners)),
     };
-    let voters = if configuration.voters().is_empty() { String::from("none") } else { names(configuration.voters()) };
+    let voters =
+        if configuration.voters().is_empty() { String::from("none") } else { format_node_ids(configuration.voters()) };
     format!("voters {}{before}{learners}; at entry {}", voters, configuration.index())
 }
 
@@ -42,7 +43,7 @@ fn core(status: &Status) -> Vec<(&'static str, String)> {
         facts.push(("", format!("newer ones wait for {node}")));
     }
     if !status.refusals.is_empty() {
-        facts.push(("refused", format!("by {}", names(&status.refusals))));
+        facts.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
     }
     if let Some(why) = &status.halted {
         facts.push(("halted", clean(why)));
@@ -90,8 +91,8 @@ fn network(traffic: &Traffic) -> Vec<(&'static str, String)> {
             ("full queue", dropped.by_queue),
             ("too old", dropped.by_age),
             ("node too slow", dropped.by_inbox),
-            ("peer gone", dropped.by_death),
-            ("unfit", dropped.unfit),
+            ("peer gone", dropped.by_detach),
+            ("unfit", dropped.invalid),
             ("forged", dropped.forged),
         ];
         let lost: Vec<_> =
@@ -130,7 +131,7 @@ fn around(surroundings: &Surroundings) -> Vec<(&'static str, String)> {
             format!(", its clock {} {way}", duration(clock.ahead_us.unsigned_abs()))
         });
         let (from, to) = (link.lost_from, link.lost_to);
-        let lost = format!("lost {}/{} from it, {}/{} to it", from.lost, from.of, to.lost, to.of);
+        let lost = format!("lost {}/{} from it, {}/{} to it", from.lost, from.total, to.lost, to.total);
         facts.push(("probes", format!("{} {round_trip}, {lost}{clock}", link.peer)));
     }
     facts

@@ -32,7 +32,7 @@ pub(super) fn rule_words(rule: LinkRule) -> String {
 }
 
 fn percent(lost: ProbeLoss) -> u32 {
-    u32::from(lost.lost) * 100 / u32::from(lost.of.max(1))
+    u32::from(lost.lost) * 100 / u32::from(lost.total.max(1))
 }
 
 /// One link, ready to be drawn.
@@ -50,7 +50,7 @@ impl<'a> Drawn<'a> {
         let mut link = insight::link(context.view, from, to);
         if let Reachability::Open { lost } = &mut link.reachability {
             // There is one probe per second. Losses that a healed fault may have caused say nothing about the link now.
-            let since_us = context.view.now_us.saturating_sub(u64::from(lost.of) * 1_000_000);
+            let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.past.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed && context.state.capabilities.is_own && context.view.rules_on(from, to).next().is_none() {
                 *lost = ProbeLoss::default();
@@ -120,7 +120,7 @@ impl<'a> Drawn<'a> {
                 let back = if self.is_one_way() { format!(", but {to} reaches {from}") } else { String::new() };
                 format!("no traffic for {}{back}", age(for_us))
             }
-            Reachability::Open { lost } if lost.lost > 0 => format!("{} of {} probes lost", lost.lost, lost.of),
+            Reachability::Open { lost } if lost.lost > 0 => format!("{} of {} probes lost", lost.lost, lost.total),
             Reachability::Open { .. } => String::from("open"),
             Reachability::Unknown => String::from("not measured"),
         };

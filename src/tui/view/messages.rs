@@ -46,7 +46,7 @@ fn row(nodes: usize, step: usize, ends: Option<(usize, usize, bool)>, glyphs: &G
 
 fn words(message: &SentMessage) -> String {
     let index = message.index.map_or_else(String::new, |index| format!(" {index}"));
-    let says = match message.says_yes {
+    let says = match message.is_success {
         Some(false) => " no",
         Some(true) if message.index.is_none() => " yes",
         _ => "",

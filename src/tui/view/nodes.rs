@@ -449,7 +449,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         shown = format!("{}  {shown}", state.order.name());
     }
     if !state.pins.nodes.is_empty() {
-        shown = format!("pinned {}  {shown}", crate::raft::names(&state.pins.nodes));
+        shown = format!("pinned {}  {shown}", crate::raft::format_node_ids(&state.pins.nodes));
     }
     let mut note = vec![span(shown, muted)];
     let (title, whole) =

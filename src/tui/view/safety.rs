@@ -57,7 +57,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         // What it says gives way to what is missing.
         if has_room && verdict.chars().count() < VERDICT {
             let gap = " ".repeat(VERDICT - verdict.chars().count());
-            spans.extend([span(verdict, style), span(gap, text), span(line.rule.meaning(), muted)]);
+            spans.extend([span(verdict, style), span(gap, text), span(line.rule.description(), muted)]);
         } else {
             spans.push(span(verdict, style));
         }

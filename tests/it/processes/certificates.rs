@@ -9,7 +9,7 @@ use raft_tui::model::operation::Access;
 use raft_tui::raft::NodeId;
 use raft_tui::server::control::protocol::{ControlRequest, FollowDetail, FromConsole};
 use raft_tui::transport::net::{Net as _, Tcp};
-use raft_tui::transport::tls::{PeerName, Tls};
+use raft_tui::transport::tls::{PeerCertificate, Tls};
 
 use crate::support::consoles::{Console, Greeting, token};
 use crate::support::nodes::{Nodes, PROGRAM};
@@ -21,9 +21,9 @@ fn certs(folder: &Path, more: &[&str]) {
 }
 
 /// Whose certificate a node shows to whom believes this CA.
-async fn shown(nodes: &Nodes, id: u64, ca: &Path) -> Result<PeerName, String> {
+async fn shown(nodes: &Nodes, id: u64, ca: &Path) -> Result<PeerCertificate, String> {
     let wire = Tcp.dial(&nodes.control(id)).await.map_err(|error| error.to_string())?;
-    let connected = Tls::trusting(ca).unwrap().connect(wire).await;
+    let connected = Tls::load_ca_only(ca).unwrap().connect(wire).await;
     connected.map(|(_, name)| name).map_err(|error| error.to_string())
 }
 
@@ -73,7 +73,7 @@ async fn replaced_certificates_are_shown_and_believed_without_a_restart() {
     let before = shown(&nodes, 1, &old_ca).await.unwrap();
     assert!(before.is(NodeId(1)));
     let wire = Tcp.dial(&nodes.control(1)).await.unwrap();
-    let (wire, _) = Tls::trusting(&old_ca).unwrap().connect(wire).await.unwrap();
+    let (wire, _) = Tls::load_ca_only(&old_ca).unwrap().connect(wire).await.unwrap();
     let mut console = Console::connect(wire, Greeting::new(Access::Operator, Some(token(0xC4)))).await.unwrap();
 
     // Half of it is no more than an alarm.

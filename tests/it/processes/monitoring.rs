@@ -115,7 +115,7 @@ async fn beyond_this_machine_it_takes_tls_and_a_certificate_or_a_token() {
     let nodes = Nodes::start(1, &["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key, "--metrics", "0.0.0.0:0"]);
     let address = address(&nodes, 1);
     let client = async |tls: Tls| tls.connect(Tcp.dial(&address).await.unwrap()).await.unwrap().0;
-    let stranger = || client(Tls::trusting(ca.as_ref()).unwrap());
+    let stranger = || client(Tls::load_ca_only(ca.as_ref()).unwrap());
     assert_eq!(ask(stranger().await, "/metrics", "").await.0, 401);
     let wrong = format!("Authorization: Bearer {}\r\n", "c5".repeat(32));
     assert_eq!(ask(stranger().await, "/metrics", &wrong).await.0, 401);

@@ -319,7 +319,7 @@ async fn with_certificates_and_tokens_it_is_open_beyond_this_machine() {
     let dial = || async move { Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("it listens") };
     let greeting = Greeting::new(Access::Operator, Some(token(2)));
     assert!(Console::connect(dial().await, greeting.clone()).await.is_err(), "without encryption");
-    let trusting = raft_tui::transport::tls::Tls::trusting(&certs.join("ca.pem")).expect("a CA");
+    let trusting = raft_tui::transport::tls::Tls::load_ca_only(&certs.join("ca.pem")).expect("a CA");
     let (wire, _) = trusting.connect(dial().await).await.expect("it shows its certificate");
     let without = Greeting::new(Access::Viewer, None);
     assert!(Console::connect(wire, without).await.is_err(), "without a token");

@@ -32,7 +32,7 @@ const CASES: &[Case] = &[
         view.nodes[1].surroundings.disk = Some(DiskSpace { free_bytes: 3 << 30, total_bytes: 100 << 30 });
     }),
     ("far-apart", |view, _| view.nodes[1].surroundings.links[0].round_trip_us = Some(80_000)),
-    ("lossy-link", |view, _| view.nodes[1].surroundings.links[0].lost_from = ProbeLoss { lost: 4, of: 32 }),
+    ("lossy-link", |view, _| view.nodes[1].surroundings.links[0].lost_from = ProbeLoss { lost: 4, total: 32 }),
     ("few-heartbeats", |view, _| views::change(&mut view.nodes[1], |own| own.heartbeat_ticks = 10)),
     ("wrong-clock", |view, _| {
         for node in view.nodes.iter_mut().skip(1) {

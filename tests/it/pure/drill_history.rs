@@ -37,7 +37,7 @@ fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ToSend, rng: &mut Rng)
 fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
     let (mut ledger, mut recorder) = (Ledger::new(CLIENTS, "a drill", 7, seed), Recorder::new());
     let (mut rng, mut store, mut records) = (Rng::new(seed), BTreeMap::new(), Vec::new());
-    let mut open: BTreeMap<_, Option<ToSend>> = (0..CLIENTS).map(|_| (recorder.client(), None)).collect();
+    let mut open: BTreeMap<_, Option<ToSend>> = (0..CLIENTS).map(|_| (recorder.add_client(), None)).collect();
     for now in 0..2_000 {
         let client = rng.below(CLIENTS as u64) as usize;
         let slot = open.get_mut(&client).expect("a client");

@@ -130,8 +130,8 @@ fn what_a_link_loses_doubles_and_mixes_up_is_proved_by_its_share() {
     let of = |lost: u64, twice, overtaken| ProbeCounts {
         sent: 1_000,
         arrived: 1_000 - lost,
-        twice,
-        overtaken,
+        duplicated: twice,
+        reordered: overtaken,
         ..ProbeCounts::default()
     };
     for (fault, counts, expected) in [

@@ -120,7 +120,7 @@ fn clients_commands_are_bars_and_those_without_an_outcome_have_no_end() {
     let mut screen = Screen::new(120, 40, views::healthy(3));
     screen.keys("sSET a 1<enter>sSET b 2<enter>RGET a<enter>");
     let unknown = Answer::Client {
-        outcome: ClientOutcome::Unknown { why: "the leader failed".into() },
+        outcome: ClientOutcome::Unknown { reason: "the leader failed".into() },
         node: None,
         took_us: 400_000,
     };

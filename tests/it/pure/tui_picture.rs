@@ -17,7 +17,7 @@ const N3: NodeId = NodeId(3);
 fn message(to: u64, kind: MessageKind, sent_ms: u64, arrives: bool) -> SentMessage {
     let sent_us = sent_ms * 1_000;
     let index = (kind == MessageKind::AppendEntries).then_some(Index(17));
-    SentMessage { to: NodeId(to), kind, says_yes: None, index, sent_us, due_us: arrives.then_some(sent_us + 20_000) }
+    SentMessage { to: NodeId(to), kind, is_success: None, index, sent_us, due_us: arrives.then_some(sent_us + 20_000) }
 }
 
 fn slowed(nodes: u64) -> ClusterView {

@@ -39,7 +39,7 @@ impl Console {
             }
             self.judge.report(&SafetyReport {
                 status: &status,
-                marks: &facts.marks,
+                log_hashes: &facts.hashes,
                 acknowledged: facts.acknowledged,
                 at_us,
             });

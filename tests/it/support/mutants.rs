@@ -18,7 +18,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A fault outlives the console that injected it.
     ("fault_outlives_console", "server::tests::leases::lease_expires_when_session_is_silent"),
     // One key is enough to inject faults.
-    ("one_key_allows_faults", "server::tests::policy::faults_require_both_chaos_keys"),
+    ("one_key_allows_faults", "server::tests::policy::faults_require_opt_in_by_both_cluster_and_node"),
     // A voter that was restarted forgets what it promised its leader.
     ("restart_forgets_lease", "raft::tests::leases::restarted_node_refuses_votes_until_leader_lease_expires"),
     // A lease has no margin for clock drift.

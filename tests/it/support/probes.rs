@@ -12,8 +12,8 @@ pub fn probe(view: &mut ClusterView) {
             peer: *peer,
             due_since_us: 40_000_000,
             heard_at_us: Some(99_500_000),
-            lost_from: ProbeLoss { lost: 0, of: 32 },
-            lost_to: ProbeLoss { lost: 0, of: 32 },
+            lost_from: ProbeLoss { lost: 0, total: 32 },
+            lost_to: ProbeLoss { lost: 0, total: 32 },
             round_trip_us: Some(400 + 100 * (node.id.0 + peer.0)),
             clock: None,
             counts: ProbeCounts::default(),
@@ -24,7 +24,7 @@ pub fn probe(view: &mut ClusterView) {
 
 /// Nothing has passed from one node to another for so long.
 pub fn silence(view: &mut ClusterView, from: u64, to: u64, for_us: u64) {
-    let lost = ProbeLoss { lost: (for_us / 1_000_000).min(32) as u8, of: 32 };
+    let lost = ProbeLoss { lost: (for_us / 1_000_000).min(32) as u8, total: 32 };
     for (here, there) in [(to, from), (from, to)] {
         let node = view.nodes.iter_mut().find(|node| node.id == NodeId(here)).expect("it is there");
         let link = node.surroundings.links.iter_mut().find(|link| link.peer == NodeId(there)).expect("it is probed");

@@ -102,11 +102,11 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
         seed: 1,
         rules: Rules::new([N1, N2, N3], 0),
         tls: None,
-        known: Arc::new(MemoryPeers::default()),
+        peer_records: Arc::new(MemoryPeers::default()),
         previous_addresses: BTreeMap::new(),
         seeds: Vec::new(),
         settings: Vec::new(),
-        program: "0.1.0".to_owned(),
+        release: "0.1.0".to_owned(),
         version: VERSIONS.1,
     }
 }
@@ -198,7 +198,7 @@ pub fn hello(from: NodeId, to: NodeId) -> PeerHello {
         boot: 9,
         control: "127.0.0.1:7000".to_owned(),
         nonce: 0xAB,
-        more: Bytes::new(),
+        metadata: Bytes::new(),
     }
 }
 

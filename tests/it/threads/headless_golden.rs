@@ -222,12 +222,12 @@ async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
         value(),
         Answer::Status(Arc::new(drill())),
         Answer::Client {
-            outcome: ClientOutcome::Unknown { why: "n3 was lost before it answered".into() },
+            outcome: ClientOutcome::Unknown { reason: "n3 was lost before it answered".into() },
             node: None,
             took_us: 0,
         },
         Answer::Client {
-            outcome: ClientOutcome::NotApplied { why: "n3 does not lead any more".into() },
+            outcome: ClientOutcome::NotApplied { reason: "n3 does not lead any more".into() },
             node: None,
             took_us: 0,
         },

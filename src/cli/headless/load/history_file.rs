@@ -38,7 +38,7 @@ impl HistoryFile {
 
     /// Adds a client.
     pub fn client(&mut self) -> usize {
-        self.recorder.client()
+        self.recorder.add_client()
     }
 
     fn now(&self) -> u64 {

@@ -193,7 +193,7 @@ impl Inner {
                 host.clients.insert(ticket, responder);
                 host.backups.extend(backup.map(|to| (ticket, to)));
             }
-            _ => responder.answer(ClientOutcome::NotApplied { why: FailureReason::NotRunning }),
+            _ => responder.answer(ClientOutcome::NotApplied { reason: FailureReason::NotRunning }),
         }
         self.settle();
     }
@@ -308,7 +308,7 @@ impl Inner {
             tail: told.tail,
             histograms: told.histograms,
             waiting: told.waiting,
-            present_version: told.present_version,
+            required_version: told.present_version,
             notes: told.notes,
             alarms: unsynced.and_then(driver::slow_disk).into_iter().collect(),
             made_at,

@@ -200,9 +200,9 @@ impl Network for Place {
         Traffic { peers, malformed, ..Traffic::default() }
     }
 
-    fn probed(&self) -> Vec<LinkMeasurements> {
+    fn link_measurements(&self) -> Vec<LinkMeasurements> {
         let probed = self.ask(|inner| {
-            let mut probed = inner.probes.probed(self.node);
+            let mut probed = inner.probes.link_measurements(self.node);
             for link in &mut probed {
                 // Messages go another way than probes.
                 link.counts.message_bytes = inner.world.received(link.peer, self.node).bytes;

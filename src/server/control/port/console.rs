@@ -59,11 +59,11 @@ pub(super) async fn serve(state: Arc<ServerState>, peer: Peer, reader: FrameRead
     let (outbox, outbox_rx) = Outbox::new();
     let outbox = Arc::new(outbox);
     tokio::select! {
-        () = revoked(&state, &peer) => tracing::info!(who = %peer.who, "disconnected a console whose token was revoked"),
+        () = revoked(&state, &peer) => tracing::info!(who = %peer.name, "disconnected a console whose token was revoked"),
         () = read_loop(&state, &peer, reader, &outbox) => {}
         result = write_loop(&state, peer.version, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
-                tracing::debug!(from = %peer.from, %error, "cannot write to a console");
+                tracing::debug!(from = %peer.address, %error, "cannot write to a console");
             }
         }
     }
@@ -102,7 +102,7 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
                 Ok(Some(message)) => message,
                 Ok(None) => return,
                 Err(error) => {
-                    tracing::debug!(from = %peer.from, %error, "a console sent a malformed message");
+                    tracing::debug!(from = %peer.address, %error, "a console sent a malformed message");
                     return;
                 }
             },
@@ -246,10 +246,10 @@ async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<()
         (Err(FrameError::TooLong { .. }), FromNode::Reply { id, reply }) => {
             let reply = match reply {
                 ControlReply::Client(ClientOutcome::Value { .. }) => ControlReply::Client(ClientOutcome::ReadFailed {
-                    why: "the response exceeds the frame size limit: request less data".into(),
+                    reason: "the response exceeds the frame size limit: request less data".into(),
                 }),
                 _ => ControlReply::Client(ClientOutcome::Unknown {
-                    why: "the command was applied, but its response exceeds the frame size limit".into(),
+                    reason: "the command was applied, but its response exceeds the frame size limit".into(),
                 }),
             };
             writer.feed(&FromNode::Reply { id, reply }).await

@@ -59,7 +59,7 @@ impl ServerState {
             Lookup::TooOld(waiter) => {
                 let why = "this request number is too old and its response was discarded: check the cluster's state before \
                  you try again";
-                return waiter.reply(ControlReply::Client(ClientOutcome::Unknown { why: why.into() }));
+                return waiter.reply(ControlReply::Client(ClientOutcome::Unknown { reason: why.into() }));
             }
             Lookup::New => {}
         }
@@ -173,8 +173,8 @@ impl ServerState {
                 ControlReply::Client(ClientOutcome::Applied { position, .. }) => {
                     format!("committed as entry {position}")
                 }
-                ControlReply::Client(ClientOutcome::NotApplied { why }) => format!("refused: {why}"),
-                ControlReply::Client(ClientOutcome::Unknown { why }) => format!("unknown: {why}"),
+                ControlReply::Client(ClientOutcome::NotApplied { reason }) => format!("refused: {reason}"),
+                ControlReply::Client(ClientOutcome::Unknown { reason }) => format!("unknown: {reason}"),
                 _ => "refused: this node is not the leader".to_owned(),
             };
             state.audit(entry);
@@ -284,11 +284,11 @@ const fn busy() -> ControlReply {
 
 fn entry(peer: &Peer, what: String, result: String) -> AuditEntry {
     AuditEntry {
-        who: peer.who.clone(),
-        address: peer.from.to_string(),
+        actor: peer.name.clone(),
+        address: peer.address.to_string(),
         access: peer.access.to_string(),
         session: peer.session,
-        what,
+        action: what,
         result,
     }
 }

@@ -30,13 +30,13 @@ impl ServerState {
         let members = self.members();
         let mut inner = self.lock();
         inner.leases.set_members(members);
-        let put = inner.leases.put(peer.session, &peer.who, &fault, self.now_ms());
+        let put = inner.leases.activate(peer.session, &peer.name, &fault, self.now_ms());
         drop(inner);
         let renewed = put.map_err(|error| Refused::new(error.code(), error.to_string()))?;
         self.apply_leases();
         let text = sanitize_str(&fault.text);
         if !renewed {
-            self.emit_fault_event(format!("{text} (by {})", peer.who));
+            self.emit_fault_event(format!("{text} (by {})", peer.name));
         }
         Ok(format!("{text} is active on {} for {} s", self.spec.id, fault.ttl_ms.div_ceil(1_000)))
     }
@@ -48,7 +48,7 @@ impl ServerState {
         // A missing fault is not an error, since it may have just expired.
         let Some(lease) = healed else { return format!("fault {fault} of this session is not active on {id}") };
         self.apply_leases();
-        self.emit_fault_event(format!("healed: {} (by {})", lease.text, peer.who));
+        self.emit_fault_event(format!("healed: {} (by {})", lease.text, peer.name));
         format!("{} is healed on {id}", lease.text)
     }
 
@@ -57,7 +57,7 @@ impl ServerState {
         let healed = self.lock().leases.heal_all();
         self.spec.node.cancel_disk_failure();
         self.apply_leases();
-        self.emit_fault_event(format!("heal (by {})", peer.who));
+        self.emit_fault_event(format!("heal (by {})", peer.name));
         format!("all faults are healed on {} ({} in total)", self.spec.id, healed.len())
     }
 
@@ -65,7 +65,7 @@ impl ServerState {
     pub(super) fn heal_links(&self, peer: &Peer, links: Links) -> String {
         self.lock().leases.heal_links(links);
         self.apply_leases();
-        self.emit_fault_event(format!("heal {links} (by {})", peer.who));
+        self.emit_fault_event(format!("heal {links} (by {})", peer.name));
         format!("{links} is healed on {}", self.spec.id)
     }
 
@@ -73,7 +73,7 @@ impl ServerState {
     pub(super) fn fail_disk(&self, peer: &Peer) -> String {
         let id = self.spec.id;
         self.spec.node.fail_disk();
-        self.emit_fault_event(format!("fail-disk {id} (by {})", peer.who));
+        self.emit_fault_event(format!("fail-disk {id} (by {})", peer.name));
         format!("the next write of {id} will fail")
     }
 
@@ -138,13 +138,13 @@ impl ServerState {
             LeaseEnd::Expired => "it expired",
             LeaseEnd::SessionSilent => "its console stopped responding",
         };
-        self.emit_fault_event(format!("healed: {} of {}: {reason}", lease.text, lease.by));
+        self.emit_fault_event(format!("healed: {} of {}: {reason}", lease.text, lease.owner));
         self.audit(AuditEntry {
-            who: "node".into(),
+            actor: "node".into(),
             address: String::new(),
             access: String::new(),
             session,
-            what: format!("heal {}", lease.text),
+            action: format!("heal {}", lease.text),
             result: format!("healed: {reason}"),
         });
     }

@@ -19,8 +19,8 @@ use crate::transport::net::Wire;
 /// A console that has completed the handshake.
 pub(super) struct Peer {
     /// The console's name: `name` if authenticated, or `~name` if not.
-    pub(super) who: String,
-    pub(super) from: SocketAddr,
+    pub(super) name: String,
+    pub(super) address: SocketAddr,
     pub(super) session: u128,
     pub(super) access: Access,
     /// The token that the console authenticated with, if any.
@@ -76,11 +76,11 @@ pub(super) async fn accept(
         }
         Err(rejection) => {
             state.audit(AuditEntry {
-                who: format!("~{}", hello.name),
+                actor: format!("~{}", hello.name),
                 address: from.to_string(),
                 access: hello.access.to_string(),
                 session: hello.session,
-                what: "connect".into(),
+                action: "connect".into(),
                 result: format!("refused: {rejection}"),
             });
             let _ = writer.send(&Admission::Refused(rejection)).await;
@@ -114,6 +114,7 @@ fn authenticate(
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let who = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access)?;
-    let peer = Peer { who, from, session: hello.session, access: hello.access, holder, version, _guard: guard };
+    let peer =
+        Peer { name: who, address: from, session: hello.session, access: hello.access, holder, version, _guard: guard };
     Ok((peer, welcome))
 }

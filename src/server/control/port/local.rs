@@ -41,8 +41,8 @@ impl LocalConsole {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let guard = server.join_session(session, None, Access::Chaos)?;
         let peer = Peer {
-            who: name.to_owned(),
-            from,
+            name: name.to_owned(),
+            address: from,
             session,
             access: Access::Chaos,
             holder: None,
@@ -89,7 +89,9 @@ impl LocalConsole {
         let (waiter, reply) = Waiter::local();
         self.server.handle_request(&self.peer, number, if_unchanged, request, waiter);
         // A `Waiter` sends a reply even when it is dropped, so this fallback should not be needed.
-        reply.unwrap_or_else(|_| ControlReply::Client(ClientOutcome::Unknown { why: "the server has stopped".into() }))
+        reply.unwrap_or_else(|_| {
+            ControlReply::Client(ClientOutcome::Unknown { reason: "the server has stopped".into() })
+        })
     }
 
     /// Subscribes to future events at the given level of detail.

@@ -64,7 +64,7 @@ impl Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        self.deliver(|| ControlReply::Client(ClientOutcome::Unknown { why: NODE_STOPPED.into() }));
+        self.deliver(|| ControlReply::Client(ClientOutcome::Unknown { reason: NODE_STOPPED.into() }));
     }
 }
 
@@ -114,8 +114,8 @@ impl ReplyTo {
 impl Drop for ReplyTo {
     fn drop(&mut self) {
         let outcome = match self.destination {
-            Some(Destination::Direct(_)) => ClientOutcome::ReadFailed { why: NODE_STOPPED.into() },
-            Some(Destination::Session { .. }) => ClientOutcome::Unknown { why: NODE_STOPPED.into() },
+            Some(Destination::Direct(_)) => ClientOutcome::ReadFailed { reason: NODE_STOPPED.into() },
+            Some(Destination::Session { .. }) => ClientOutcome::Unknown { reason: NODE_STOPPED.into() },
             None => return,
         };
         self.deliver(ControlReply::Client(outcome));

@@ -157,9 +157,9 @@ fn size(reply: &ControlReply) -> usize {
         ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => text.len(),
         ControlReply::Client(outcome) => match outcome {
             ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. } => reply.len(),
-            ClientOutcome::NotApplied { why } | ClientOutcome::Unknown { why } | ClientOutcome::ReadFailed { why } => {
-                why.wire_text().len()
-            }
+            ClientOutcome::NotApplied { reason: why }
+            | ClientOutcome::Unknown { reason: why }
+            | ClientOutcome::ReadFailed { reason: why } => why.wire_text().len(),
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
         // Replies to read-only requests are never cached.

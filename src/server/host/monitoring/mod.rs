@@ -238,7 +238,7 @@ impl Server {
         let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
         let result = match timeout(READINESS_TIMEOUT, self.node.request(read)).await {
             Ok(Ok(ClientOutcome::Value { .. })) => Ok(()),
-            Ok(Ok(ClientOutcome::ReadFailed { why })) => Err(why.to_string()),
+            Ok(Ok(ClientOutcome::ReadFailed { reason })) => Err(reason.to_string()),
             Ok(_) => Err("no leader is known to this node".to_owned()),
             Err(_) => Err(format!("no majority has confirmed a read within {} s", READINESS_TIMEOUT.as_secs())),
         };

@@ -216,7 +216,7 @@ fn trace(path: &[Position], sides: &mut BTreeMap<Position, usize>) {
 /// What a message says, in a word or two.
 fn label(flight: &Flight, view: &ClusterView) -> (String, Slot) {
     let message = &flight.message;
-    let says_yes = message.says_yes == Some(true);
+    let says_yes = message.is_success == Some(true);
     let (word, slot) = match message.kind {
         MessageKind::AppendEntries if let Some(index) = message.index.filter(|_| view.load.is_none()) => {
             let value = view.node(flight.from).and_then(|node| node.content_at(index)?.value());

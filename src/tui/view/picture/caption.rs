@@ -2,7 +2,7 @@
 
 use crate::insight::{self, Presence, logs};
 use crate::model::ClusterView;
-use crate::raft::{NodeId, Role, names};
+use crate::raft::{NodeId, Role, format_node_ids};
 use crate::tui::theme::Slot;
 use crate::tui::view::nodes::Context;
 use crate::tui::view::widgets::Pen;
@@ -24,7 +24,7 @@ pub(super) fn sentence(view: &ClusterView) -> Option<String> {
     };
     let (id, next) = (leader.id, leader.commit?.next());
     Some(if let Some((value, nodes)) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
-        format!("{value} is only on {}, and was never committed. {id} will replace it.", names(&nodes))
+        format!("{value} is only on {}, and was never committed. {id} will replace it.", format_node_ids(&nodes))
     } else if let Some(old) = view.self_declared_leaders().get(1) {
         format!("{} still acts as leader, but only {id} has a majority and can commit.", old.id)
     } else if !view.members.is_majority(|voter| view.are_connected(id, voter)) {

@@ -75,7 +75,7 @@ impl Opened {
 }
 
 fn halted_by(error: &StorageError) -> Ended {
-    Ended::Halted { message: error.to_string(), reason: HaltReason::of(error) }
+    Ended::Halted { message: error.to_string(), reason: HaltReason::from_storage_error(error) }
 }
 
 /// Restores a new state from a snapshot, on a blocking thread.

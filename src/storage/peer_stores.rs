@@ -51,7 +51,7 @@ pub const INCARNATIONS_MAX: usize = 32;
 
 /// The recorded identity of a peer's store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownStore {
+pub struct PeerStore {
     /// The store ID.
     pub store: u128,
     /// The peer's control address, which consoles connect to.
@@ -66,10 +66,10 @@ pub struct KnownStore {
 struct Record {
     /// This node's recent process runs, oldest first.
     incarnations: Vec<Incarnation>,
-    peers: BTreeMap<NodeId, KnownStore>,
+    peers: BTreeMap<NodeId, PeerStore>,
 }
 
-/// A [`KnownStore`] as encoded in format 1.
+/// A [`PeerStore`] as encoded in format 1.
 #[derive(Deserialize)]
 struct StoreWithoutIncarnation {
     store: u128,
@@ -78,13 +78,13 @@ struct StoreWithoutIncarnation {
 
 /// The `peers` file and an in-memory copy of its contents.
 #[derive(Debug)]
-pub struct KnownStores {
+pub struct PeerStores {
     files: Box<dyn Files>,
     path: PathBuf,
     record: Mutex<Record>,
 }
 
-impl KnownStores {
+impl PeerStores {
     /// Reads the `peers` file in `dir`. A missing file means that no peer is known yet.
     pub fn open(dir: &Path) -> Result<Self, StorageError> {
         Self::open_with(Box::new(OsFiles), dir)
@@ -112,7 +112,7 @@ impl KnownStores {
 
     /// Durably records `seen` as the store of `node`, unless a different store is already recorded.
     /// Returns the ID of the recorded store.
-    pub fn remember(&self, node: NodeId, seen: &KnownStore) -> Result<u128, StorageError> {
+    pub fn remember(&self, node: NodeId, seen: &PeerStore) -> Result<u128, StorageError> {
         let mut record = lock(&self.record);
         let mut new = seen.clone();
         if let Some(known) = record.peers.get(&node) {
@@ -153,12 +153,12 @@ impl KnownStores {
     }
 
     /// Returns the recorded store of `node`, if any.
-    pub fn get(&self, node: NodeId) -> Option<KnownStore> {
+    pub fn get(&self, node: NodeId) -> Option<PeerStore> {
         lock(&self.record).peers.get(&node).cloned()
     }
 
     /// Returns all recorded stores, ordered by node ID.
-    pub fn list(&self) -> Vec<(NodeId, KnownStore)> {
+    pub fn list(&self) -> Vec<(NodeId, PeerStore)> {
         let record = lock(&self.record);
         record.peers.iter().map(|(node, known)| (*node, known.clone())).collect()
     }
@@ -233,6 +233,6 @@ fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
     }
     let stores: BTreeMap<NodeId, StoreWithoutIncarnation> = codec::decode(list).map_err(undecodable)?;
     let known =
-        |(node, StoreWithoutIncarnation { store, control })| (node, KnownStore { store, control, incarnation: None });
+        |(node, StoreWithoutIncarnation { store, control })| (node, PeerStore { store, control, incarnation: None });
     Ok(Record { incarnations: Vec::new(), peers: stores.into_iter().map(known).collect() })
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::storage::StorageError;
 use crate::storage::files::Files as _;
-use crate::storage::known::{FILE_NAME, KnownStore, KnownStores};
+use crate::storage::peer_stores::{FILE_NAME, PeerStore, PeerStores};
 use crate::util::codec::encode;
 
 use xxhash_rust::xxh3::xxh3_128;
@@ -21,16 +21,16 @@ fn node_dir() -> &'static Path {
     Path::new("node-1")
 }
 
-fn open(files: &RecordedFiles) -> Result<KnownStores, StorageError> {
-    KnownStores::open_with(Box::new(files.clone()), node_dir())
+fn open(files: &RecordedFiles) -> Result<PeerStores, StorageError> {
+    PeerStores::open_with(Box::new(files.clone()), node_dir())
 }
 
-fn peer_store(store: u128, control: &str) -> KnownStore {
-    KnownStore { store, control: control.to_owned(), incarnation: None }
+fn peer_store(store: u128, control: &str) -> PeerStore {
+    PeerStore { store, control: control.to_owned(), incarnation: None }
 }
 
-fn started(epoch: u64) -> KnownStore {
-    KnownStore { incarnation: Some(Incarnation { epoch: Epoch(epoch), boot: 7 }), ..peer_store(20, "a:1") }
+fn started(epoch: u64) -> PeerStore {
+    PeerStore { incarnation: Some(Incarnation { epoch: Epoch(epoch), boot: 7 }), ..peer_store(20, "a:1") }
 }
 
 #[test]
