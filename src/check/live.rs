@@ -35,8 +35,7 @@ const COMPARED_MAX: usize = 64;
 /// checker assumes that the cluster was wiped and recreated.
 const CLOCK_RESET_US: u64 = 2_000_000;
 
-/// How long the safety verdict keeps reporting that events were missed, in microseconds of cluster
-/// time.
+/// How long the safety verdict warns about missed node events, in microseconds of cluster time.
 const MISSED_NOTICE_US: u64 = 5_000_000;
 
 /// A safety rule that is checked on a running cluster. The console shows one row per rule.
@@ -93,8 +92,7 @@ impl SafetyRule {
     }
 
     /// Returns a short description of the rule.
-    #[must_use]
-    pub const fn description(self) -> &'static str {
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Self::ElectionSafety => "each term has at most one leader and one vote per voter",
             Self::LeaderAppendOnly => "leaders only append to their logs",
@@ -171,7 +169,8 @@ pub struct SafetyView {
     pub covered: usize,
     /// The total number of members.
     pub members: usize,
-    /// The number of events that never reached this console, for example because it was too slow.
+    /// The number of node events that were dropped before they reached the checker, for example
+    /// because the console read them too slowly.
     pub missed: u64,
 }
 
@@ -197,8 +196,7 @@ impl SafetyView {
     }
 
     /// Returns the total number of checks across all rules.
-    #[must_use]
-    pub fn checks(&self) -> u64 {
+    pub(crate) fn checks(&self) -> u64 {
         self.rules.iter().map(|rule| rule.checks).fold(0, u64::saturating_add)
     }
 }
@@ -217,7 +215,7 @@ pub struct SafetyReport<'a> {
 
 /// The part of a node's status that is available from every supported Raft implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PolledPosition {
+pub(crate) struct PolledPosition {
     /// Identifies the Raft group. Only positions in the same group are compared.
     pub group: u64,
     /// Identifies the address that was polled. Restarts are counted per address, so `epoch` can
@@ -247,7 +245,7 @@ struct RuleState {
 
 /// A client operation that has not completed yet.
 #[derive(Debug)]
-pub struct Invocation {
+pub(crate) struct Invocation {
     /// The highest index returned to any client before this invocation.
     floor: Index,
     generation: u64,
@@ -256,14 +254,14 @@ pub struct Invocation {
 
 /// The outcome of an operation, as seen by its client.
 #[derive(Clone, Copy, Debug)]
-pub enum OperationEnd<'a> {
+pub(crate) enum OperationEnd<'a> {
     Wrote { entry: LogPosition, reply: &'a [u8] },
     Read { index: Index, reply: &'a [u8] },
     NoEffect,
     Unknown,
 }
 
-/// Describes how much of the cluster the current reports cover.
+/// Describes which part of the cluster is currently reporting its status to the checker.
 #[derive(Clone, Debug, Default)]
 pub struct ReportCoverage {
     /// A short description of the missing reports, if any.
@@ -323,8 +321,7 @@ impl Default for LiveChecker {
 }
 
 /// Returns the term of the entry at `index`, if the node's status covers that index.
-#[must_use]
-pub fn term_at(status: &Status, index: Index) -> Option<Term> {
+pub(crate) fn term_at(status: &Status, index: Index) -> Option<Term> {
     if index < status.first_index || index > status.last.index {
         return None;
     }
@@ -334,7 +331,7 @@ pub fn term_at(status: &Status, index: Index) -> Option<Term> {
 
 impl LiveChecker {
     /// Sets the current cluster time, in microseconds.
-    pub fn set_now(&mut self, now_us: u64) {
+    pub(crate) fn set_now(&mut self, now_us: u64) {
         self.now_us = now_us;
     }
 
@@ -391,9 +388,9 @@ impl LiveChecker {
         self.nodes.insert(id, last);
     }
 
-    /// Checks a member that does not report its log. Each term must have at most one leader, and
-    /// the member's term and commit index must never decrease while it runs.
-    pub fn position(&mut self, node: NodeId, now: &PolledPosition) {
+    /// Checks the polled status of a member whose log is not visible. Each term must have at most
+    /// one leader, and the member's term and commit index must never decrease while it runs.
+    pub(crate) fn position(&mut self, node: NodeId, now: &PolledPosition) {
         let before = self
             .positions
             .insert(node, *now)
@@ -427,7 +424,7 @@ impl LiveChecker {
     }
 
     /// Forgets the roles of polled members that no longer respond.
-    pub fn retain_roles(&mut self, responds: impl Fn(NodeId) -> bool) {
+    pub(crate) fn retain_roles(&mut self, responds: impl Fn(NodeId) -> bool) {
         for (_, position) in self.positions.iter_mut().filter(|(node, _)| !responds(**node)) {
             position.role = None;
         }
@@ -597,12 +594,12 @@ impl LiveChecker {
     }
 
     /// Records that a node detected a safety violation and halted.
-    pub fn record_halt(&mut self, node: NodeId, evidence: &str) {
+    pub(crate) fn record_halt(&mut self, node: NodeId, evidence: &str) {
         self.record_check(SafetyRule::OwnChecks, node, halted(node, evidence));
     }
 
     /// Records that `count` node events were missed. They may have included an election or a vote.
-    pub const fn record_missed(&mut self, count: u64) {
+    pub(crate) const fn record_missed(&mut self, count: u64) {
         if count > 0 {
             self.missed = self.missed.saturating_add(count);
             self.missed_at_us = Some(self.now_us);
@@ -611,25 +608,25 @@ impl LiveChecker {
 
     /// Returns the highest log index returned to any client so far. An operation that is invoked
     /// now must not observe an earlier index.
-    #[must_use]
-    pub const fn highest_returned(&self) -> Index {
+    #[cfg(test)]
+    pub(crate) const fn highest_returned(&self) -> Index {
         self.highest_returned
     }
 
     /// Enables checking the values that clients see. This is only valid if the cluster runs the
     /// built-in key-value store and has no other writers.
-    pub fn enable_value_checks(&mut self) {
+    pub(crate) fn enable_value_checks(&mut self) {
         self.window.get_or_insert_default();
     }
 
     /// Records that a client has invoked an operation.
-    pub fn invoked(&mut self, call: &EncodedCall) -> Invocation {
+    pub(crate) fn invoked(&mut self, call: &EncodedCall) -> Invocation {
         let open = self.window.as_mut().and_then(|window| window.invoked(call));
         Invocation { floor: self.highest_returned, generation: self.generation, open }
     }
 
-    /// Checks the outcome of an operation that was answered through `node`.
-    pub fn ended(&mut self, invocation: Invocation, outcome: &OperationEnd<'_>, node: Option<NodeId>) {
+    /// Checks the outcome of a client operation. `node` is the node that replied, if known.
+    pub(crate) fn ended(&mut self, invocation: Invocation, outcome: &OperationEnd<'_>, node: Option<NodeId>) {
         let Invocation { floor, generation, open } = invocation;
         if generation != self.generation {
             return;
@@ -652,9 +649,9 @@ impl LiveChecker {
         }
     }
 
-    /// Checks a write that `node` acknowledged at `entry`. `floor` is the highest index that had
-    /// been returned to any client when the write was invoked.
-    pub fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
+    /// Checks a client write that `node` reported as committed at log position `entry`. `floor` is
+    /// the highest index that any client had seen when the write was invoked.
+    pub(crate) fn wrote(&mut self, floor: Index, entry: LogPosition, node: Option<NodeId>) {
         self.highest_returned = self.highest_returned.max(entry.index);
         self.acknowledged_writes.insert(entry.index, entry.term);
         let is_full = self.acknowledged_writes.len() > FACTS_MAX;
@@ -662,8 +659,9 @@ impl LiveChecker {
         self.record_check(SafetyRule::Linearizability, node, rules::check_write_index("a write", floor, entry.index));
     }
 
-    /// Checks a read that `node` answered from the state after `index`.
-    pub fn read(&mut self, floor: Index, index: Index, node: Option<NodeId>) {
+    /// Checks a read that `node` answered after applying `index`. `floor` is the highest index that
+    /// any client had seen when the read was invoked.
+    pub(crate) fn read(&mut self, floor: Index, index: Index, node: Option<NodeId>) {
         self.highest_returned = self.highest_returned.max(index);
         let label = fmt::from_fn(|f| match node {
             Some(node) => write!(f, "a read through {node}"),

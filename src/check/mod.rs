@@ -26,8 +26,8 @@ pub mod traces;
 use std::fmt;
 
 pub use linearizability::{clients, wing_gong};
+pub(crate) use model::Checker;
 pub(crate) use model::LogBytes;
-pub use model::{Checker, SessionStats};
 
 /// A violated property and the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,10 +39,10 @@ pub struct Violation {
 }
 
 /// The result of a check, which is an error if a property is violated.
-pub type CheckResult = Result<(), Box<Violation>>;
+pub(crate) type CheckResult = Result<(), Box<Violation>>;
 
 /// Returns a [`Violation`] of `property` as an error.
-pub fn violation(property: Property, evidence: impl FnOnce() -> String) -> CheckResult {
+pub(crate) fn violation(property: Property, evidence: impl FnOnce() -> String) -> CheckResult {
     Err(Box::new(Violation { property, evidence: evidence() }))
 }
 
@@ -55,11 +55,12 @@ pub enum Property {
     LeaderAppendOnly,
     /// If two logs have an entry with the same index and term, they are identical up to it.
     LogMatching,
-    /// Leaders of higher terms have all committed entries.
+    /// An entry committed in one term is in the log of every leader of a later term.
     LeaderCompleteness,
     /// All nodes apply the same commands in the same order.
     StateMachineSafety,
-    /// A leader commits an entry of its own term that is durable on a majority.
+    /// A leader only commits an entry if it is from the leader's own term and is durable on a
+    /// majority.
     CommitOnQuorum,
     /// A committed entry is never removed.
     CommittedImmutable,
@@ -81,7 +82,7 @@ pub enum Property {
     Snapshots,
     /// The cluster makes progress again once a majority of its nodes can run and communicate.
     Liveness,
-    /// Logs, windows and queues stay within their bounds.
+    /// Logs, in-flight messages and queues stay within their size limits.
     Bounds,
     /// No assertion fails in a node or its store.
     Assertion,
@@ -94,51 +95,21 @@ pub enum Property {
     Members,
     /// A session command takes effect once, however often it is sent, and its reply never changes.
     ExactlyOnce,
-    /// Every member supports the version of every entry in the log.
+    /// Every member runs a release that can read every entry in the log.
     Versions,
     /// A node votes, campaigns, changes its term and steps down only when the protocol says so.
     Protocol,
     /// A majority confirms each read and each leader lease. A voter that has confirmed a lease does
     /// not help elect another leader during that lease.
     Confirmation,
-    /// Each request gets exactly one timely and truthful reply.
+    /// Each client request gets exactly one reply, which arrives in time and reports what really
+    /// happened.
     Answers,
 }
 
 impl Property {
-    /// All properties, in the order of their declaration.
-    pub const ALL: [Self; 26] = [
-        Self::ElectionSafety,
-        Self::LeaderAppendOnly,
-        Self::LogMatching,
-        Self::LeaderCompleteness,
-        Self::StateMachineSafety,
-        Self::CommitOnQuorum,
-        Self::CommittedImmutable,
-        Self::Monotonic,
-        Self::Order,
-        Self::Promise,
-        Self::Durability,
-        Self::Linearizability,
-        Self::LocalReads,
-        Self::Outcomes,
-        Self::Snapshots,
-        Self::Liveness,
-        Self::Bounds,
-        Self::Assertion,
-        Self::Evidence,
-        Self::Detection,
-        Self::Members,
-        Self::ExactlyOnce,
-        Self::Versions,
-        Self::Protocol,
-        Self::Confirmation,
-        Self::Answers,
-    ];
-
     /// Returns the property's name. The names appear in reports and must not change.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::ElectionSafety => "election safety",
             Self::LeaderAppendOnly => "leader append-only",

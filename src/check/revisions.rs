@@ -1,5 +1,5 @@
-//! Compares the data of members that report a revision, which is a counter that each applied entry
-//! increases by zero or one.
+//! Compares the data of cluster members by their revisions. A revision is a counter that each
+//! applied entry either increments or leaves unchanged.
 //!
 //! All correct members have the same revision at the same log index. However, a member does not
 //! read its revision and its index atomically, so each sample has a range of possible indexes. On
@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
-/// The reason shown when the members' states cannot be compared, because they have no samples at a
-/// common index.
-pub const NOT_COMPARED: &str = "revisions not compared";
+/// The reason shown when the members' revisions cannot be compared, because they were not sampled
+/// at the same log index.
+pub(crate) const NOT_COMPARED: &str = "revisions not compared";
 
 /// A member's revision, observed at some unknown log index in `earliest..=latest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +20,10 @@ pub struct RevisionSample {
 }
 
 impl RevisionSample {
-    /// Creates a sample. `applied_before` must come from an earlier reply on the same connection,
-    /// and `commit` must be read after `revision`.
-    #[must_use]
-    pub fn new(applied_before: u64, revision: u64, commit: u64) -> Option<Self> {
+    /// Creates a sample of `revision`, whose log index lies between `applied_before` and `commit`.
+    /// For that to hold, the applied index must come from an earlier reply on the same connection,
+    /// and the commit index must be read after `revision`.
+    pub(crate) fn new(applied_before: u64, revision: u64, commit: u64) -> Option<Self> {
         (revision > 0 && (1..=commit).contains(&applied_before)).then_some(Self {
             revision,
             earliest: applied_before,
@@ -31,17 +31,16 @@ impl RevisionSample {
         })
     }
 
-    /// Returns whether the two revisions are inconsistent, given that each log entry between the
-    /// samples adds at most one.
-    #[must_use]
-    pub fn contradicts(self, other: Self) -> bool {
+    /// Returns whether the two samples cannot both be right. Each log entry raises the revision by
+    /// at most one, so the revision cannot grow by more than the number of entries between the
+    /// samples.
+    pub(crate) fn contradicts(self, other: Self) -> bool {
         let outruns = |a: Self, b: Self| a.revision.saturating_sub(b.revision) > a.latest.saturating_sub(b.earliest);
         outruns(self, other) || outruns(other, self)
     }
 
     /// Returns whether both samples show the same revision at exactly the same index.
-    #[must_use]
-    pub fn confirms(self, other: Self) -> bool {
+    pub(crate) fn confirms(self, other: Self) -> bool {
         self == other && self.earliest == self.latest
     }
 }
@@ -58,7 +57,7 @@ impl std::fmt::Display for RevisionSample {
 ///
 /// Returns `None` if the remaining members also differ among themselves, or are too few to form
 /// that majority. The correct data cannot be identified in that case.
-pub fn outliers<Id: Copy + Ord>(differences: &BTreeSet<(Id, Id)>, voters: &[Id]) -> Option<BTreeSet<Id>> {
+pub(crate) fn outliers<Id: Copy + Ord>(differences: &BTreeSet<(Id, Id)>, voters: &[Id]) -> Option<BTreeSet<Id>> {
     let is_outvoted = |member: Id, ignored: &BTreeSet<Id>| {
         let differs =
             |voter: &&Id| differences.contains(&(member, **voter)) || differences.contains(&(**voter, member));

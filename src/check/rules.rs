@@ -60,7 +60,7 @@ impl<K: Ord, V, N> Agreement<K, V, N> {
         }
     }
 
-    /// Returns the facts in a range of keys, in key order.
+    /// Returns the recorded values for a range of keys, in key order.
     pub(super) fn range(&self, keys: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &(V, N))> {
         self.facts.range(keys)
     }
@@ -70,11 +70,11 @@ impl<K: Ord, V, N> Agreement<K, V, N> {
     }
 }
 
-/// The values from a node's last status that must never decrease (paper Figure 2).
+/// The values from a node's last status that must never go backward (paper Figure 2).
 ///
-/// The term, the vote within a term and the epoch are monotonic across restarts; at startup, they
-/// are compared with what was last synced to disk. The commit and applied indexes are monotonic
-/// between restarts.
+/// The term and the epoch (the number of starts) never decrease, and a vote never changes within
+/// its term. This holds even across a restart, where they are compared with what was last synced to
+/// disk. The commit and applied indexes may only decrease on a restart.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastStatus {
     hard_state: HardState,
@@ -204,8 +204,9 @@ impl Elections {
 /// terms must have the entry at that index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommitTerms {
-    /// Maps a commit index to the earliest term in which it was reported. Each item also covers the
-    /// lower indexes, so terms increase strictly with the index.
+    /// Maps a commit index to the earliest term in which it was reported. Committing an index also
+    /// commits all lower ones, so a lower index is only kept if its term is earlier. Terms
+    /// therefore increase strictly with the index.
     terms: BTreeMap<Index, Term>,
 }
 

@@ -47,7 +47,8 @@ struct NodeState {
     is_log_known: bool,
     term: u64,
     vote: Option<String>,
-    /// The highest term in any of the node's lines, whether or not it was durable.
+    /// The highest term in any of the node's trace lines, even if the node never persisted that
+    /// term.
     newest_term: u64,
     log: OrdMap<u64, Entry>,
     first: u64,
@@ -73,7 +74,7 @@ struct ElectedLeader {
 
 /// The reason why a trace line cannot be checked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnreadableLine {
+pub(crate) enum UnreadableLine {
     /// The line is not in the trace format.
     #[error("it is not a valid trace line: {0}; pass only files that were written with --trace")]
     Format(String),
@@ -86,7 +87,8 @@ pub enum UnreadableLine {
         /// The actual sequence number.
         found: u64,
     },
-    /// The line is a `boot` line, but the same or a later start of this node has already been read.
+    /// A `boot` line is repeated or out of order. The checker has already read this run of the
+    /// node, or a later one.
     #[error(
         "this run of {0} is older than one that was already read: pass the files of one cluster, each \
      only once"
@@ -95,7 +97,7 @@ pub enum UnreadableLine {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TraceCounts {
+pub(crate) struct TraceCounts {
     /// The number of nodes that wrote at least one line.
     pub nodes: usize,
     pub lines: u64,
@@ -103,13 +105,13 @@ pub struct TraceCounts {
     pub elections: usize,
     /// The number of entries that at least one node applied.
     pub applied: usize,
-    /// The number of gaps that the nodes recorded in their traces.
+    /// The number of places where a node reported that lines are missing from its trace.
     pub gaps: u64,
 }
 
 /// Checks the traces of one cluster, line by line.
 #[derive(Debug, Default)]
-pub struct TraceChecker {
+pub(crate) struct TraceChecker {
     nodes: BTreeMap<String, NodeState>,
     elections: Elections<String>,
     elected: Vec<ElectedLeader>,
@@ -124,7 +126,7 @@ pub struct TraceChecker {
 
 impl TraceChecker {
     /// Starts a new file, in which each node's sequence numbers restart at 1.
-    pub fn begin_file(&mut self) {
+    pub(crate) fn begin_file(&mut self) {
         for node in self.nodes.values_mut() {
             node.seq = 0;
         }
@@ -132,7 +134,7 @@ impl TraceChecker {
 
     /// Checks the next line of the file. The outer error is an unreadable line, and the inner error
     /// is a safety violation.
-    pub fn line(&mut self, text: &str) -> Result<CheckResult, UnreadableLine> {
+    pub(crate) fn line(&mut self, text: &str) -> Result<CheckResult, UnreadableLine> {
         let incomplete = || "a field is missing or has the wrong type".to_owned();
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
             let is_incomplete = error.is_data() && text.trim_start().starts_with('{');
@@ -239,7 +241,7 @@ impl TraceChecker {
     }
 
     /// Checks Leader Completeness once all files have been read, and returns the totals.
-    pub fn finish(self) -> Result<TraceCounts, Box<super::Violation>> {
+    pub(crate) fn finish(self) -> Result<TraceCounts, Box<super::Violation>> {
         for leader in &self.elected {
             for (index, (entry, _)) in self.applied.range(leader.first..) {
                 let is_older = self.committed.term_of(Index(*index)).is_some_and(|term| term.0 < leader.term);
@@ -347,7 +349,7 @@ impl NodeState {
                 self.log.insert(index, entry(line));
             }
             "truncate" => {
-                let from = line.from_index().unwrap_or_default();
+                let from = line.start_index().unwrap_or_default();
                 if from <= self.commit {
                     return violation(Property::CommittedImmutable, || {
                         format!("{name} removes entries starting at {from}, but {} is committed (§5.3)", self.commit)

@@ -71,7 +71,8 @@ impl Stored {
         self.entries.last().map_or(self.base.position, Entry::position)
     }
 
-    /// Returns `true` if the entry at `index` has this hash chain or is covered by a snapshot.
+    /// Returns `true` if the entry at `index` has the chain hash `chain`, or is covered by a
+    /// snapshot.
     #[must_use]
     pub fn holds(&self, index: Index, chain: Digest) -> bool {
         let base = &self.base;
@@ -136,14 +137,15 @@ pub struct Disk {
     /// Whether the node knows that it has lost log entries and is still waiting for a leader to
     /// restore them.
     pub lost: bool,
-    /// The position of the last log entry before a data loss. `None` if nothing was lost or the
-    /// exact position is unknown.
+    /// Where the log ended before the node lost entries. The node may have promised a leader that
+    /// it stores everything up to here. `None` if nothing was lost or the exact position is
+    /// unknown.
     pub promised: Option<LogPosition>,
     /// The contents of the snapshot files, keyed by each snapshot's last entry. Includes the latest
     /// durable snapshot and any that are still being recorded.
     pub files: BTreeMap<LogPosition, Bytes>,
-    /// A partially received snapshot. It is separate from `files` because the node may take its own
-    /// snapshot at the same position.
+    /// A partially received snapshot. It is kept out of `files`, where it could collide with a
+    /// snapshot that the node itself takes at the same log position.
     pub incoming: Option<(LogPosition, Vec<u8>)>,
 }
 

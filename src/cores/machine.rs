@@ -48,7 +48,7 @@ impl Machine {
         machine
     }
 
-    /// Takes a snapshot of the current state, which corresponds to the last entry of `request`.
+    /// Takes a snapshot of the current state. The last applied entry must be `request.last`.
     ///
     /// # Panics
     ///

@@ -139,8 +139,8 @@ impl Cores {
 }
 
 impl<O: Observer> Cores<O> {
-    /// Creates an observed cluster with one node per item of `options`. `seed` determines the
-    /// election timeouts.
+    /// Creates a cluster that reports its activity to `observer`, with one node per item of
+    /// `options`. `seed` determines the election timeouts.
     pub fn observed(options: impl IntoIterator<Item = Options>, seed: u64, observer: O) -> Self {
         let nodes: BTreeMap<_, _> = options.into_iter().map(|options| (options.id, Core::new(options))).collect();
         let mut cores = Self { nodes, wire: Vec::new(), cuts: BTreeSet::new(), observer, seed, last_ticket: 0 };
@@ -285,7 +285,7 @@ impl<O: Observer> Cores<O> {
     }
 }
 
-// Crashes, disks and machines.
+// Crashes, disks and state machines.
 impl<O: Observer> Cores<O> {
     /// Crashes a node, discarding its unsynced writes.
     pub fn crash(&mut self, id: NodeId) {
@@ -301,8 +301,8 @@ impl<O: Observer> Cores<O> {
         self.run_until_idle(id);
     }
 
-    /// Starts a node from the disk contents `stored`. Only the node's start count (epoch) carries
-    /// over.
+    /// Replaces a node's disk contents with `stored`, and restarts it. Only the start count
+    /// (`epoch`) is kept from the old disk.
     pub fn start_from(&mut self, id: NodeId, stored: Stored) {
         let disk = &mut self.node_mut(id).disk;
         let epoch = disk.synced.epoch;
@@ -321,7 +321,7 @@ impl<O: Observer> Cores<O> {
         self.sync(id, usize::MAX);
     }
 
-    /// Syncs the oldest `count` queued writes as one group.
+    /// Syncs the oldest `count` queued writes together, like a single fsync.
     pub fn sync(&mut self, id: NodeId, count: usize) {
         for input in self.sync_writes(id, count) {
             self.step(id, input);
@@ -543,7 +543,7 @@ impl<O: Observer> Cores<O> {
         synced.into_iter().chain(self.install(id)).collect()
     }
 
-    /// Sends the messages in the outbox whose write is synced.
+    /// Sends each message in the outbox if the disk write that it waits for is synced.
     fn flush_outbox(&mut self, id: NodeId) {
         let node = self.node_mut(id);
         if node.outbox.is_empty() {
@@ -582,7 +582,7 @@ impl<O: Observer> Cores<O> {
     }
 }
 
-/// An activity on one node, reported to an [`Observer`].
+/// Something that happened on one node. It is reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
 pub enum Activity<'a> {
     /// The core is about to process this input, which may be an incoming message.

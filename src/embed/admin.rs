@@ -103,8 +103,8 @@ impl ClusterAdmin {
         self.operate(Operation::Transfer(Some(NodeId(to)))).await
     }
 
-    /// Writes a backup that includes all acknowledged commands to a new file, like
-    /// `raft-tui snapshot save`. [`ServerBuilder::restore`](crate::ServerBuilder::restore) starts a
+    /// Writes a backup to a new file, like `raft-tui snapshot save`. The backup includes all
+    /// acknowledged commands. [`ServerBuilder::restore`](crate::ServerBuilder::restore) starts a
     /// new cluster from that file.
     pub async fn backup(&self, file: impl AsRef<Path>) -> Result<(), OperationError> {
         let file = file.as_ref();

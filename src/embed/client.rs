@@ -24,8 +24,8 @@ use crate::transport::tls::Tls;
 /// The default timeout for client requests.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the client unlocks its session for writes (`Operation::Arm`). The client repeats the
-/// request when that time has passed.
+/// A session must be unlocked with `Operation::Arm` before it can write. The client unlocks it for
+/// this long, and does so again when the time is up.
 const ARM_DURATION: Duration = Duration::from_hours(1);
 
 /// The timeout of the request that unlocks the session for writes.
@@ -201,9 +201,8 @@ pub struct ClientBuilder {
 }
 
 impl ClientBuilder {
-    /// Authenticates with a token from `file`, which must grant `operator` access. Create the file
-    /// with `raft-tui token`. If that token is later removed from the file, the client reconnects
-    /// with the next one.
+    /// Authenticates with an `operator` token from `file`. Create the file with `raft-tui token`.
+    /// If that token is later removed from the file, the client reconnects with the next one.
     pub fn token_file(mut self, file: impl Into<PathBuf>) -> Self {
         self.token_file = Some(file.into());
         self
@@ -233,8 +232,8 @@ impl ClientBuilder {
         let mut spec = AttachSpec {
             requires_one_cluster: true,
             follow_events: false,
-            // Library users submit raw bytes for their own state machine, so no translation is
-            // needed.
+            // Library users encode their own commands, so the client does not need the state
+            // machine's command syntax.
             commands: Some(&PlainText),
             client_timeout_ticks: ticks(self.client_timeout),
             ..AttachSpec::new(net, self.addresses)

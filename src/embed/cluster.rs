@@ -147,7 +147,8 @@ impl Cluster {
         self.admin().change(MemberOperation::Add { node, address: None, learner: false }).await.map(|()| node.0)
     }
 
-    /// Returns the interface for other membership changes, leadership transfer and backups.
+    /// Returns the admin interface, for leadership transfer, backups, and membership changes that
+    /// `Cluster` has no method for.
     #[must_use]
     pub fn admin(&self) -> ClusterAdmin {
         self.client.admin()

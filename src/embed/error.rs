@@ -84,7 +84,8 @@ pub(super) fn flags_to_methods(text: &str) -> String {
             flag => flag.replace('-', "_"),
         };
         let call = format!("{method}()");
-        // The three TLS flags map to one method, which should be named only once.
+        // The three TLS flags all map to `tls()`. If they appear as a list, write `tls()` only
+        // once.
         if output.ends_with(&format!("{call}, ")) {
             output.truncate(output.len() - 2);
         } else {

@@ -127,8 +127,10 @@ impl ServerHandle {
     /// Returns a client that reaches this node in memory, without TCP. All calls share one client.
     ///
     /// While another node leads, requests go to that node's [control
-    /// port](crate::ServerBuilder::control). If the server has a token file, the client uses its
-    /// first token with `operator` access, and switches to the next when that one is removed.
+    /// port](crate::ServerBuilder::control).
+    ///
+    /// If the server has a token file, the client uses the first `operator` token in that file. If
+    /// that token is removed, the client switches to the next one.
     pub async fn client(&self) -> Result<Client, ConnectError> {
         self.client.get_or_try_init(|| self.builder.clone().connect_on(Arc::clone(&self.net))).await.cloned()
     }

@@ -28,10 +28,10 @@ pub enum NotificationKind {
     Elected {
         /// The ID of the new leader.
         node: u64,
-        /// The term in which it was elected.
+        /// The term in which the node was elected.
         term: u64,
     },
-    /// A command was applied. This is reported by one node only.
+    /// A command was applied. Every node applies it, but only one of them sends this notification.
     Applied {
         /// The index of the command's log entry.
         index: u64,
@@ -41,7 +41,7 @@ pub enum NotificationKind {
         /// The ID of the node.
         node: u64,
     },
-    /// Any other event. Display the notification for a description.
+    /// Any other event. To get a description, format the notification with `Display`.
     Other,
 }
 

@@ -118,13 +118,14 @@ impl Server {
 
 /// A builder for a [`Server`].
 ///
-/// Its methods correspond to the flags of `raft-tui node`, except those for demos (pace, link delay
-/// and seed) and for log and trace files. A server logs through `tracing`.
+/// Its methods correspond to the flags of `raft-tui node`. There are no methods for the demo flags
+/// (pace, link delay and seed), or for log and trace files. A server logs through `tracing`
+/// instead.
 #[derive(Clone)]
 #[must_use = "the builder does nothing until you call `start` or `serve`"]
 pub struct ServerBuilder {
     config: NodeConfig,
-    // `build` validates the remaining fields and copies them into `config`.
+    // `build` validates the fields below and copies them into `config`.
     id: Option<u64>,
     listen: Option<String>,
     data_dir: Option<PathBuf>,

@@ -52,7 +52,7 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Link { rule, .. }) => links(&effect(*rule, is_one)),
         Some(Hold::Broken { from, to }) if is_one => format!("{from} cannot reach {to} (no fault injected)"),
         Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = all_apart(held) => {
-            format!("all links between {} are blocked", crate::raft::format_node_ids(&nodes))
+            format!("all links between {} are blocked", format_node_ids(&nodes))
         }
         Some(Hold::Blocked { from, to }) if is_one => format!("traffic from {from} to {to} is blocked"),
         Some(Hold::Blocked { .. }) => links("are blocked"),

@@ -26,7 +26,8 @@ pub trait CommandSet: Send + Sync + 'static {
     /// [`by_name`](super::by_name)). It must be stable across versions.
     fn name(&self) -> &'static str;
 
-    /// Parses the argument of `submit` into a command. Errors must be safe to print unescaped.
+    /// Parses the argument of the console's `submit` into a command. Errors must be safe to print
+    /// unescaped.
     fn parse_command(&self, text: &str) -> Result<Bytes, String> {
         Ok(Bytes::copy_from_slice(text.trim().as_bytes()))
     }

@@ -26,8 +26,9 @@ pub use bytes::Bytes;
 
 pub use command_set::{CommandSet, PlainText, ReplyValue};
 pub use replicated::{InSession, ReplicatedState};
+pub(crate) use translation::RemoteCommandSet;
 #[doc(hidden)]
-pub use translation::{DescribedReply, RemoteCommandSet, Translation};
+pub use translation::Translation;
 
 /// The state machine used when none is configured.
 pub type DefaultMachine = kv::KvStore;
@@ -49,8 +50,8 @@ pub struct ApplyContext {
     /// Cluster time at which the leader received the command. It never decreases.
     ///
     /// This is not wall-clock time: it is measured from the start of the first leader's process. A
-    /// new leader continues from the last command's time. It adds no more than the time that has
-    /// passed on its own clock since it saw that command.
+    /// new leader continues from the timestamp of the last command. To that, the leader adds at
+    /// most the time that has elapsed on its own clock since it saw the command.
     pub time: Duration,
 }
 

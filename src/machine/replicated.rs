@@ -56,7 +56,8 @@ impl ReplicatedState {
         Self::with_limits(machine, SessionLimits::DEFAULT)
     }
 
-    /// Like `new`, but with custom session limits for tests. They must match on all nodes.
+    /// Like `new`, but with custom session limits for tests. The limits must be the same on all
+    /// nodes.
     #[must_use]
     pub fn with_limits(machine: Box<dyn StateMachine>, limits: SessionLimits) -> Self {
         Self { machine, sessions: Sessions::new(limits) }

@@ -156,7 +156,7 @@ type SessionMap = OrdMap<u64, Arc<Session>>;
 #[derive(Clone, Debug)]
 pub struct Sessions {
     limits: SessionLimits,
-    /// A persistent map, so that taking a snapshot only copies a pointer.
+    /// The open sessions. The map is copy-on-write, so taking a snapshot only copies a pointer.
     open: SessionMap,
     /// Session IDs keyed by the index of their latest entry, least recently used first.
     by_activity: BTreeMap<u64, u64>,

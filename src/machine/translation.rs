@@ -17,9 +17,9 @@ use crate::util::text::safe;
 /// A request for a node to parse or format something with its state machine's [`CommandSet`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Translation {
-    /// Parses a typed command into bytes.
+    /// Parses the text of a command into bytes.
     Command(String),
-    /// Parses a typed query into bytes.
+    /// Parses the text of a query into bytes.
     Query(String),
     /// Builds the nth command for the load generator.
     Generated(u64),
@@ -29,7 +29,7 @@ pub enum Translation {
 
 impl Translation {
     /// Performs the translation using `commands`. Returns the parse error if the text is invalid.
-    pub fn translate(&self, commands: &dyn CommandSet) -> Result<Bytes, String> {
+    pub(crate) fn translate(&self, commands: &dyn CommandSet) -> Result<Bytes, String> {
         match self {
             Self::Command(text) => commands.parse_command(text),
             Self::Query(text) => commands.parse_query(text),
@@ -44,15 +44,14 @@ impl Translation {
     }
 
     /// Decodes a translation request that was encoded by [`RemoteCommandSet`].
-    #[must_use]
-    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes).ok()
     }
 }
 
 /// A reply in every representation that a [`CommandSet`] can produce.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DescribedReply {
+pub(crate) struct DescribedReply {
     line: String,
     whole: String,
     value: ReplyValue,
@@ -67,7 +66,7 @@ fn encoded(value: &impl Serialize) -> Bytes {
 
 /// A placeholder command set for a state machine that raft-tui does not include.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct RemoteCommandSet;
+pub(crate) struct RemoteCommandSet;
 
 impl RemoteCommandSet {
     fn described(reply: &[u8]) -> Option<DescribedReply> {

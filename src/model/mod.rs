@@ -33,7 +33,6 @@ pub mod values;
 mod vocabulary;
 
 pub use crate::check::live::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
-pub use crate::node::TAIL_ENTRIES;
 pub use crate::node::meters::{Latency, LogFacts, Metrics};
 pub use crate::node::recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
 pub use crate::transport::Dropped;

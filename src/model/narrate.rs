@@ -13,7 +13,7 @@ use crate::node::ClientOutcome;
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, MessageKind, NodeId, TICK_US, Term};
 use crate::util::text::clip;
-pub use crate::util::text::safe;
+pub(crate) use crate::util::text::safe;
 use crate::util::units::{duration, size};
 
 /// How much of a command a sentence quotes, in cells.

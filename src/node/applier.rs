@@ -14,11 +14,11 @@ use crate::machine::sessions::KeptReply;
 use crate::machine::{ApplyContext, InSession, ReplicatedState};
 use crate::raft::{Batch, Digest, Entry, EntryKind, Index, LogPosition, Ticket};
 
-/// The maximum number of results to preallocate space for. It is limited because a slow state
-/// machine applies only a few of the pending entries at a time.
+/// The maximum number of results to preallocate space for. Reserving space for every pending entry
+/// would be wasteful, because a slow state machine applies only a few at a time.
 const RESERVED_MAX: usize = 1_024;
 
-/// The replicated state, with the queries and entries that are waiting for it.
+/// The replicated state, together with the queries to answer and the entries to apply.
 pub struct Applier {
     state: ReplicatedState,
     /// A counter that increases each time that a snapshot from the leader replaces the state.
@@ -95,7 +95,7 @@ impl Applier {
 
     /// Answers pending queries and then applies pending entries. Calls `has_time` before each item,
     /// and stops early if it returns false.
-    pub fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
+    pub(crate) fn work(&mut self, has_time: &mut dyn FnMut() -> bool) {
         self.results.applied.reserve(self.batches.iter().map(|batch| batch.len()).sum::<usize>().min(RESERVED_MAX));
         while !self.is_idle() && has_time() {
             if let Some((ticket, query)) = self.queries.pop_front() {

@@ -25,8 +25,10 @@ use crate::raft::{ChunkRequest, Digest, SnapshotMeta, SnapshotRequest};
 use crate::storage::{Snapshots, StorageError};
 
 /// How long the state machine runs on its background thread before it is handed back to the node. A
-/// command in progress is always finished. The value is much longer than the handoff takes, but too
-/// short for clients to notice.
+/// command in progress is always finished first.
+///
+/// The slice is long enough to make the cost of switching threads negligible, and short enough that
+/// clients do not notice it.
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// How long a stopping node waits for the state machine to finish its current command.

@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 
 use crate::raft::{Envelope, Index, Message, NodeId, Term};
 
-/// The messages sent or held for one peer in the current tick.
+/// Tracks the commit index updates that were sent to one peer, or held back, during the current
+/// tick.
 #[derive(Debug, Default)]
 struct PeerState {
-    /// The last AppendEntries for this peer, as `((term, stream, round), commit index)`.
+    /// Selected fields of the last AppendEntries for this peer: `((term, stream, round), commit
+    /// index)`. They show whether the next message changes only the commit index.
     last: Option<((Term, u64, u64), Index)>,
     has_sent_notice: bool,
     held: Option<Envelope>,
@@ -26,13 +28,15 @@ struct PeerState {
 pub(super) struct CommitNotices(BTreeMap<NodeId, PeerState>);
 
 impl CommitNotices {
-    /// Sends a message immediately, unless it is an empty AppendEntries that only advances the
-    /// commit index. Only one such update per peer and tick is sent at once, and later ones are
-    /// held until the next tick.
+    /// Sends `envelope`, or holds it until the next tick.
+    ///
+    /// Only commit notices are held. A commit notice is an empty AppendEntries that just advances
+    /// the commit index. In each tick, the first notice to a peer is sent immediately, and later
+    /// ones are held.
     pub(super) fn send_or_hold(&mut self, envelope: Envelope, mut send: impl FnMut(Envelope)) {
         let Message::AppendEntries(append) = &envelope.message else {
-            // Send any held commit index update first. This message may answer a follower's read
-            // request, and the follower needs the commit index to serve the read.
+            // Send any held commit index update before `envelope`. If `envelope` answers a
+            // follower's read request, the follower needs that commit index to serve the read.
             let held = self.0.remove(&envelope.to).and_then(|sent| sent.held);
             return held.into_iter().chain([envelope]).for_each(send);
         };

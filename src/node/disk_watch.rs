@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 /// A write that has been pending for this long raises an alarm.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// A disk that completes no pending write for this long is considered failed.
+/// The disk is considered dead if writes are pending and none completes for this long.
 const DEAD_AFTER: Duration = Duration::from_secs(20);
-/// The most stall time that a single disk check can add. A longer gap between two checks means that
+/// At most this much of the time between two checks counts as a disk stall. A longer gap means that
 /// this process was paused, which is not the disk's fault.
 const CHECK_GAP_MAX: Duration = Duration::from_millis(500);
 

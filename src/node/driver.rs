@@ -20,9 +20,8 @@ use super::background::{Background, JobResult, join, panic_message};
 use super::commit_notices::CommitNotices;
 pub(crate) use super::disk_watch::{DiskWatch, slow_disk};
 pub use super::halt_reason::HaltReason;
-pub use super::handle::{
-    ClientRequest, Ended, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder, Stop,
-};
+pub(crate) use super::handle::{ClientRequest, Handle, PendingRequest, PendingTransfer, Report, Responder};
+pub use super::handle::{Ended, Observed, Stop};
 use super::meters::Metrics;
 use super::startup::Opened;
 use super::store_notes::StoreNotes;
@@ -58,8 +57,8 @@ const HUNG_WRITER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the alarm about a damaged snapshot file lasts after the file was replaced.
 const DAMAGE_ALARM_TTL: Duration = Duration::from_hours(1);
 
-/// Disk writes slower than this are reported. The value is the shortest delay of a heartbeat that
-/// can trigger an election.
+/// Disk writes slower than this are reported. Delaying a heartbeat by this much is just enough to
+/// risk an election.
 const SLOW_WRITE_THRESHOLD: Duration = Duration::from_millis(250);
 
 /// The minimum real time between two reports of a slow write.
@@ -71,16 +70,16 @@ pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(33);
 /// Creates an empty state machine.
 pub type MachineFactory = Arc<dyn Fn() -> Box<dyn StateMachine> + Send + Sync>;
 
-/// When the clock is slowed so that a tick takes longer than this in real time, users can see
-/// individual ticks in the console.
+/// A tick that takes longer than this in real time is slow enough for users to see in the console.
+/// This happens when the clock is slowed down.
 const VISIBLE_TICK: Duration = Duration::from_millis(50);
 
 /// Everything that a node needs to run.
-pub struct NodeSpec {
+pub(crate) struct NodeSpec {
     /// Node id, members and protocol settings.
     pub options: Options,
-    /// What the node remembers from before its restart in addition to its Raft state, such as
-    /// whether it has ever contacted a peer.
+    /// Facts that survive a restart but are not part of the Raft state, such as whether the node
+    /// has ever contacted a peer.
     pub remembered: Remembered,
     /// Seed of the random election timeouts.
     pub seed: u64,
@@ -88,9 +87,10 @@ pub struct NodeSpec {
     pub client_timeout_ticks: u64,
     /// Opens the node's store, on the writer thread.
     pub open: OpenStore,
-    /// Creates the state machine, at the start and for each received snapshot.
+    /// Creates an empty state machine. Called at startup, and whenever the node receives a
+    /// snapshot.
     pub machine: MachineFactory,
-    /// Clock that ticks and timeouts follow; it can be stopped and slowed.
+    /// The clock that drives ticks and timeouts. It can be stopped or slowed down.
     pub clock: ClusterClock,
     /// The timer that the node sleeps on while it is idle.
     pub idle_timer: Timer,
@@ -98,11 +98,12 @@ pub struct NodeSpec {
     pub connect: Box<dyn FnOnce(Epoch, u128) -> Link + Send>,
     /// Injects faults into disk requests.
     pub disk_faults: FaultHandle,
-    /// Receives events and applied commands. When the queue is full they are dropped.
+    /// Receives events and applied commands. They are dropped if this channel is full.
     pub observer: mpsc::Sender<Observed>,
     /// Decides whether a command applied at the given time is sent to the observer.
     pub wants_commands: Box<dyn FnMut(ClusterTime) -> bool + Send>,
-    /// Status reports include the newest log entries until the log grows past this index.
+    /// Status reports include the tail of the log only while the last log index is at most this
+    /// value.
     pub reports_tail_until: Index,
     /// Counts the notifications dropped because the observer's queue was full.
     pub dropped: Arc<AtomicU64>,
@@ -113,7 +114,7 @@ pub struct NodeSpec {
 }
 
 /// Starts a node.
-pub fn start<A: Responder>(spec: NodeSpec) -> Handle<A> {
+pub(crate) fn start<A: Responder>(spec: NodeSpec) -> Handle<A> {
     let (requests, incoming) = mpsc::channel(4096);
     let (transfers, transfer_requests) = mpsc::channel(16);
     let (report, reports) = watch::channel(None);
@@ -214,7 +215,7 @@ fn job_input(job: JobResult) -> Result<NodeInput, ExitReason> {
     }
 }
 
-/// The prefix of the halt reason of a node that panicked.
+/// When a node panics, its halt message starts with this text.
 pub(crate) const FAILED_ASSERTION: &str = "an assertion of this node failed";
 
 fn failed_assertion(message: &str) -> ExitReason {
@@ -281,7 +282,8 @@ impl<A: Responder> Driver<A> {
                 if self.has_unreported_changes {
                     self.publish();
                 }
-                // While the clock is stopped only a request to stop is handled.
+                // While the cluster clock is stopped, handle nothing except a request to shut down
+                // the node.
                 tokio::select! {
                     biased;
                     mode = &mut *stop_request => return ExitReason::Requested(mode.unwrap_or(Stop::Crash)),
@@ -331,8 +333,11 @@ impl<A: Responder> Driver<A> {
     }
 
     /// Arms the status report timer if there is an unreported change, and returns whether it was
-    /// armed. An idle node normally skips the timer, because it reports on its next wake-up anyway.
-    /// In very slow motion that delay would be visible, so idle nodes use the timer too.
+    /// armed.
+    ///
+    /// An idle node normally skips the timer, because it reports on its next wake-up anyway. But if
+    /// the cluster clock is slowed down a lot, users would notice that delay. An idle node then
+    /// uses the timer too.
     fn set_report_timer(&self, timer: Pin<&mut Sleep>) -> bool {
         if !self.has_unreported_changes
             || (self.ticker.is_idle() && self.clock.to_real(ClusterDuration::TICK) <= VISIBLE_TICK)
@@ -371,8 +376,8 @@ impl<A: Responder> Driver<A> {
     }
 
     fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
-        // Before the tick, tell the leader which log format versions the members support now, in
-        // case they have changed.
+        // The log format versions that the members support may have changed. If this node needs
+        // them, pass it the current versions before the tick.
         let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
         versions.into_iter().chain([NodeInput::Tick])
     }
@@ -498,7 +503,8 @@ impl<A: Responder> Driver<A> {
                 if let EventKind::SnapshotDamaged { last } = event.kind {
                     self.snapshot_damaged = Some((last, Instant::now()));
                 }
-                // Skip events that occur for every entry, since no observer displays them.
+                // Do not forward the per-entry events listed here, because no observer displays
+                // them.
                 if !matches!(
                     event.kind,
                     EventKind::Appended { .. } | EventKind::Durable { .. } | EventKind::Applied { .. }
@@ -587,7 +593,6 @@ impl<A: Responder> Driver<A> {
         let now = self.clock.now();
         let mut status = self.node.status();
         status.halted = status.halted.or(violation);
-        let waiting = self.node.waiting();
         let made_at = Instant::now();
         let unsynced = self.disk_watch.oldest(made_at);
         let unsynced_us = unsynced.map(|age| age.as_micros() as u64);
@@ -605,7 +610,6 @@ impl<A: Responder> Driver<A> {
             facts,
             tail,
             histograms,
-            waiting,
             required_version: present_version,
             notes,
             alarms,
@@ -613,7 +617,8 @@ impl<A: Responder> Driver<A> {
         };
         self.reported_at = Some(report.made_at);
         self.has_unreported_changes = false;
-        // Always store the report, but do not wake subscribers for an idle node's heartbeats.
+        // Always store the report. While the node is idle, only heartbeats change the report, so do
+        // not wake its subscribers.
         self.report.send_if_modified(|newest| newest.replace(Arc::new(report)).is_none() || !self.ticker.is_idle());
     }
 }

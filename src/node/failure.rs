@@ -9,8 +9,8 @@ use crate::raft::ChangeRefusal;
 
 /// Why a request was not applied, or why its outcome is unknown.
 ///
-/// The control protocol carries a reason as text. Deserialization turns the texts that clients act
-/// on into variants, so that no other code compares text.
+/// The control protocol sends the reason as text. Each reason that clients act on is deserialized
+/// into its own variant, so no other code has to compare strings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FailureReason {
     /// A later leader committed a different entry at the command's index.
@@ -23,13 +23,13 @@ pub enum FailureReason {
     Unconfirmed,
     /// An earlier membership change has not finished.
     ChangeInProgress,
-    /// A message for the user, which does not affect retries.
+    /// Any other reason, as a message for the user. It never counts as transient.
     Other(Cow<'static, str>),
 }
 
 impl FailureReason {
     /// Whether the same request may succeed if the client sends it again, to any node.
-    pub const fn is_transient(&self) -> bool {
+    pub(crate) const fn is_transient(&self) -> bool {
         matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
     }
 

@@ -17,21 +17,23 @@ use crate::storage::{Storage, StorageError};
 
 /// The writer only waits for more writes if syncs take at least this long.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
-/// The number of consecutive slow syncs after which the writer starts to wait for more writes. One
-/// slow sync is not enough, because a large batch is slow even on a fast disk, and waiting would
-/// keep the batches large.
+/// The number of consecutive slow syncs after which the writer starts to wait for more writes.
+///
+/// One slow sync does not prove that the disk is slow, because a large batch is slow on any disk.
+/// Waiting would then keep the batches large and the syncs slow.
 const SLOW_STREAK: u32 = 16;
 /// The longest time that the writer waits for more writes.
 const WAIT_MAX: Duration = Duration::from_millis(5);
-/// The maximum number of times that the backoff doubles. It doubles whenever waiting for more
-/// writes does not pay off.
+/// Limits the writer's exponential backoff. After a wait that brings too few new writes, the writer
+/// skips some waits. The number of skipped waits doubles at most this many times.
 const BACKOFF_EXPONENT_MAX: u32 = 7;
 
 /// A group of writes that share one sync.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     pub(crate) writes: Vec<Persist>,
-    /// Whether to record, after the writes, that the log has regained all entries that it had lost.
+    /// Whether to end the quarantine after `writes` are saved. A quarantine ends when the log has
+    /// regained all the entries that it lost.
     ends_quarantine: bool,
     /// The reason that the log may have lost entries, if any. It must be saved before this group's
     /// writes.
@@ -81,8 +83,8 @@ impl Group {
         }
     }
 
-    /// Returns the store calls for this group, in order. A record that the log has lost entries is
-    /// saved before the writes. That record is cleared only after the writes.
+    /// Returns the store calls for this group of writes, in order. A quarantine marks the log as
+    /// having lost entries. It must begin before the writes, and may end only after them.
     pub(crate) fn calls(&self) -> impl Iterator<Item = StoreCall<'_>> {
         let calls = [
             self.quarantine_reason.as_deref().map(StoreCall::BeginQuarantine),
@@ -97,8 +99,10 @@ impl Group {
         self.calls().try_for_each(|call| call.apply(storage))
     }
 
-    /// Whether to write this group immediately, without waiting for more writes. That is the case
-    /// if an election may depend on the group, or if the group has no writes to batch.
+    /// Whether to save this group immediately instead of waiting for more writes.
+    ///
+    /// An election may be waiting for a new term, a vote or the end of a quarantine, so those are
+    /// urgent. A group without writes has nothing to gain from waiting.
     fn is_urgent(&self) -> bool {
         self.writes.is_empty() || self.ends_quarantine || self.writes.iter().any(|write| write.hard_state.is_some())
     }
@@ -108,23 +112,24 @@ fn count_entries(writes: &[Persist]) -> usize {
     writes.iter().map(|write| write.entries.len()).sum()
 }
 
-/// Statistics of recent write groups, which decide whether to wait for more writes.
+/// Decides whether the writer waits for more writes before a sync, based on statistics of recent
+/// syncs.
 #[derive(Debug, Default)]
 pub(super) struct GroupCommitDelay {
-    /// The number of entries in the last group.
+    /// The number of log entries that the last disk sync covered.
     last_entries: usize,
-    /// The time that writing and syncing the last group took.
+    /// The time that it took to write and sync the last group of writes.
     sync_duration: Duration,
     /// How many more slow syncs it takes until the disk counts as slow.
     syncs_until_slow: u32,
     /// The number of consecutive waits during which too few new writes arrived.
     failed_waits: u32,
-    /// The number of upcoming groups to write without waiting.
+    /// The number of upcoming syncs for which the writer will not wait for more writes.
     waits_to_skip: u32,
 }
 
 impl GroupCommitDelay {
-    /// Records the size and duration of a completed group.
+    /// Records how many entries the last disk sync covered, and how long it took.
     pub(super) fn record_write(&mut self, writes: &[Persist], sync_duration: Duration) {
         self.last_entries = count_entries(writes);
         self.sync_duration = sync_duration;
@@ -133,8 +138,11 @@ impl GroupCommitDelay {
     }
 
     /// Briefly waits for more writes to add to `group`, if that is likely to save a sync. The
-    /// clients served by the last sync are expected to write again. `was_queued` means that the
-    /// writes already in `group` arrived during that sync, so they came from other clients.
+    /// clients served by the last sync are expected to write again, so this waits for as many
+    /// entries as that sync covered.
+    ///
+    /// `was_queued` means that the writes already in `group` arrived during the last sync. They
+    /// came from other clients, so they do not count toward the expected entries.
     pub(super) fn wait_for_more(&mut self, group: &mut Group, jobs: &Receiver<Job>, was_queued: bool) {
         if self.syncs_until_slow > 0 || self.last_entries == 0 || group.is_urgent() {
             return;
@@ -181,8 +189,11 @@ mod tests {
         }))
     }
 
-    /// Returns the size of the next write group after a slow sync of `last_entries` writes.
-    /// `queued` writes are already waiting, and `coming` more arrive while the writer waits.
+    /// Simulates a slow sync of `last_entries` writes, and returns how many writes share the next
+    /// sync.
+    ///
+    /// `queued` is the number of writes that are already in the queue. `coming` is the number that
+    /// arrive while the writer waits for more.
     fn next_group_size(delay: &mut GroupCommitDelay, last_entries: usize, queued: usize, coming: usize) -> usize {
         let (queue, jobs) = channel();
         let jobs_of = |count: usize| (0..count).map(|_| write(None));
@@ -198,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_waits_for_next_writes_of_recent_clients() {
+    fn group_commit_waits_for_recent_clients_to_write_again() {
         let mut delay = GroupCommitDelay::default();
         assert_eq!(next_group_size(&mut delay, 8, 0, 7), 8, "all clients return");
         assert_eq!(next_group_size(&mut delay, 8, 5, 8), 13, "returning clients join the queued writes");

@@ -18,7 +18,7 @@ pub enum HaltReason {
     WrongStore,
     /// The store has a newer format than this program knows.
     Newer,
-    /// The configured members differ from those recorded in the store.
+    /// The member list in the node's settings differs from the one saved in its store.
     Settings,
     /// A Raft safety rule was violated, or an assertion failed.
     Violation,
@@ -30,14 +30,12 @@ pub enum HaltReason {
 
 impl HaltReason {
     /// Whether an operator caused the halt deliberately.
-    #[must_use]
-    pub const fn is_intentional(self) -> bool {
+    pub(crate) const fn is_intentional(self) -> bool {
         matches!(self, Self::Injected | Self::Removed)
     }
 
     /// Classifies a storage error.
-    #[must_use]
-    pub fn from_storage_error(error: &StorageError) -> Self {
+    pub(crate) fn from_storage_error(error: &StorageError) -> Self {
         match error {
             StorageError::Injected(_) => Self::Injected,
             error if error.is_no_space() => Self::NoSpace,
@@ -67,7 +65,8 @@ mod tests {
 
     use super::*;
 
-    /// The file system, a quota and the free-space check each report a full disk differently.
+    /// A full disk can show up as three errors: `StorageFull`, `QuotaExceeded`, or `NoSpace` from
+    /// the store's own free-space check.
     #[test]
     fn disk_full_errors_are_classified_as_no_space() {
         let io = |kind: ErrorKind| StorageError::Io { doing: "writing", path: "fence".into(), source: kind.into() };

@@ -22,7 +22,7 @@ pub enum Observed {
     Event {
         node: NodeId,
         at: ClusterTime,
-        /// The event with its cause.
+        /// The event that the Raft core emitted.
         event: Event,
     },
     /// The node applied a command.
@@ -31,8 +31,8 @@ pub enum Observed {
         at: ClusterTime,
         /// Index of the entry.
         index: Index,
-        /// The index of the previous command, or `None` for the first command since the node
-        /// started.
+        /// The log index of the previously applied command, or `None` if this is the first command
+        /// since the node started.
         after: Option<Index>,
         /// The command as it was submitted.
         command: Bytes,
@@ -66,7 +66,7 @@ pub enum Ended {
 
 /// State and measurements of a running node.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub(crate) struct Report {
     /// Status of the protocol core.
     pub status: Status,
     /// What the node has measured since it started.
@@ -78,20 +78,18 @@ pub struct Report {
     /// Histograms of all latencies since the node started.
     #[cfg_attr(not(feature = "metrics"), expect(dead_code, reason = "only monitoring reads them"))]
     pub(crate) histograms: Histograms,
-    /// Number of clients that wait for an outcome.
-    pub waiting: usize,
-    /// The oldest format version that can read this node's log and state.
+    /// The lowest log format version that a peer must support to read this node's log and state.
     pub required_version: u16,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
-    /// The current disk alarms, one message each.
+    /// The text of each active disk alarm.
     pub alarms: Vec<String>,
     /// The real time at which this report was created.
     pub made_at: Instant,
 }
 
 /// Controls a running node.
-pub struct Handle<A> {
+pub(crate) struct Handle<A> {
     /// The queue for client requests. A full queue means that the node is busy.
     pub requests: mpsc::Sender<PendingRequest<A>>,
     /// The queue for leadership transfer requests.
@@ -106,7 +104,7 @@ pub struct Handle<A> {
 
 impl<A> Handle<A> {
     /// Asks the node to stop; `ended` completes when it has.
-    pub fn stop(&mut self, mode: Stop) {
+    pub(crate) fn stop(&mut self, mode: Stop) {
         if let Some(stop) = self.stop.take() {
             // Ignore a failed send, because the node may already have stopped.
             let _ = stop.send(mode);
@@ -116,7 +114,7 @@ impl<A> Handle<A> {
 
 /// A client's request.
 #[derive(Clone, Debug)]
-pub enum ClientRequest {
+pub(crate) enum ClientRequest {
     /// Apply this command.
     Submit(Bytes),
     /// Open a session, or apply a command in one.
@@ -131,9 +129,9 @@ pub enum ClientRequest {
     /// Change the membership. The request fails if the configuration has changed since log index
     /// `decided_on`.
     ChangeMembers {
-        /// The changes, which take effect together.
+        /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// The index of the configuration that the changes are based on.
+        /// The log index of the configuration that the client saw when it chose these changes.
         decided_on: Index,
     },
     /// Answer this query from the local state machine. The answer may be stale.
@@ -144,7 +142,8 @@ pub enum ClientRequest {
 }
 
 impl ClientRequest {
-    /// Converts the request into a node input and, for `Freeze`, the channel for the frozen state.
+    /// Converts the request into a node input. For `Freeze`, also returns the channel that receives
+    /// the copy of the state.
     pub(crate) fn input(self, ticket: Ticket) -> (NodeInput, Option<mpsc::Sender<FrozenState>>) {
         let input = match self {
             Self::Submit(command) => NodeInput::Submit { ticket, command },
@@ -162,13 +161,13 @@ impl ClientRequest {
 
 /// Receives the outcome of a request. The callback runs on the node's task, so it must not block.
 /// If the node stops first, the responder is dropped without being called.
-pub trait Responder: Send + 'static {
+pub(crate) trait Responder: Send + 'static {
     /// Delivers the outcome to the client.
     fn answer(self, outcome: ClientOutcome);
 }
 
 /// A client's request, together with the receiver of its outcome.
-pub struct PendingRequest<A> {
+pub(crate) struct PendingRequest<A> {
     pub request: ClientRequest,
     /// Receives the request's single outcome.
     pub responder: A,
@@ -176,7 +175,7 @@ pub struct PendingRequest<A> {
 
 /// An operator's request to transfer leadership.
 #[derive(Debug)]
-pub struct PendingTransfer {
+pub(crate) struct PendingTransfer {
     /// The new leader, or `None` to pick the most up-to-date voter.
     pub to: Option<NodeId>,
     /// Receives the id of the new leader, or the reason that the transfer failed.

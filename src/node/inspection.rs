@@ -7,16 +7,16 @@ use crate::raft::Index;
 /// The sizes of a node's internal collections, which are not part of its `Status`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CollectionSizes {
-    /// Clients that wait for an outcome.
+    /// The number of clients that are waiting for a reply.
     pub(crate) clients: usize,
-    /// The number of log positions that clients are waiting for.
+    /// The number of log entries whose outcome a client is waiting for.
     pub(crate) positions: usize,
     /// The lowest log index that a client is waiting for.
     pub(crate) first_position: Option<Index>,
     /// The number of messages held until a write is durable.
     pub(crate) outbox: usize,
     pub(crate) digests: usize,
-    /// The number of heartbeat rounds whose send time is kept for the leader lease.
+    /// The number of heartbeat send times that the leader has stored to compute its lease.
     pub(crate) lease_rounds: usize,
 }
 
@@ -42,7 +42,7 @@ impl Node {
         self.machine.as_mut().map(|machine| machine.state_mut().machine_mut())
     }
 
-    /// Damages the end of the log in memory. False if the log is empty.
+    /// Corrupts the last log entry in memory. Returns `false` if the log is empty.
     pub(crate) fn corrupt_last_entry(&mut self) -> bool {
         self.raft.corrupt_last_entry()
     }

@@ -21,7 +21,8 @@ pub(crate) const SAMPLES_MAX: usize = 1024;
 /// The maximum number of entries whose latencies are tracked at the same time.
 const TRACKED_MAX: usize = 4096;
 
-/// The maximum number of append times kept to compute the age of uncommitted entries.
+/// The maximum number of append timestamps to keep. They are used to compute the age of uncommitted
+/// entries.
 const APPEND_TIMES_MAX: usize = 1024;
 
 const RATE_WINDOW_US: u64 = 2_000_000;
@@ -29,7 +30,8 @@ const RATE_WINDOW_US: u64 = 2_000_000;
 /// How long a node is reported as busy after it rejects a command, in microseconds of cluster time.
 const BUSY_US: u64 = 1_000_000;
 
-/// Two percentiles in microseconds; `None` before the first sample.
+/// The median and 99th percentile of a latency, in microseconds. Both are `None` before the first
+/// sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
     pub p50_us: Option<u64>,
@@ -76,7 +78,8 @@ pub struct Metrics {
 /// A summary of a node's log, which lets an observer compare it with the logs of other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFacts {
-    /// Cumulative hashes of the log up to a few selected entries.
+    /// Pairs of a log position and the hash of all entries up to it. Only a few positions are
+    /// included.
     #[serde(rename = "marks")]
     pub hashes: Vec<(LogPosition, Digest)>,
     /// The highest log index that this node has acknowledged to a leader, paired with that leader's
@@ -109,7 +112,8 @@ pub(crate) struct Histograms {
     pub(crate) round_trip: BTreeMap<NodeId, Histogram>,
 }
 
-/// The recent samples of one latency in microseconds, and a histogram of all its samples.
+/// Measurements of one kind of latency, in microseconds. Holds the recent samples, and a histogram
+/// of all samples.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Samples {
     ring: VecDeque<u64>,
@@ -181,7 +185,7 @@ impl Rate {
     }
 }
 
-/// Progress of an entry that a client proposed on this node.
+/// A proposed entry whose latencies are being measured.
 #[derive(Clone, Copy, Debug)]
 struct TrackedEntry {
     index: Index,
@@ -197,21 +201,22 @@ pub(crate) struct Meters {
     sent: [u64; MessageKind::ALL.len()],
     /// Elections in which the node was a candidate; pre-votes do not count.
     pub(crate) elections: u64,
-    /// Messages received.
+    /// The count and recent rate of received messages.
     pub(crate) in_rate: Rate,
     /// Messages sent.
     pub(crate) out_rate: Rate,
-    /// Duration of a group of disk writes with its sync, in real time.
+    /// The real time that the disk takes to write and sync a group of writes.
     pub(crate) sync: Samples,
-    /// From the proposal until the entry is durable on the leader's disk, in cluster time.
+    /// The cluster time from proposing an entry until it is durable on the leader's disk.
     pub(crate) durable_latency: Samples,
-    /// From the proposal until the entry is committed, in cluster time.
+    /// The cluster time from proposing an entry until it is committed.
     pub(crate) commit_latency: Samples,
-    /// From the proposal until the entry is applied, in cluster time.
+    /// The cluster time from proposing an entry until it is applied.
     pub(crate) apply_latency: Samples,
     /// The proposed entries whose latencies are being measured, in log order.
     tracked: VecDeque<TrackedEntry>,
-    /// The round and send time of the newest unanswered heartbeat to each follower.
+    /// For each follower, the round number and send time of the newest heartbeat that it has not
+    /// answered.
     heartbeats: BTreeMap<NodeId, (u64, u64)>,
     round_trip: BTreeMap<NodeId, Histogram>,
     /// Counts the client commands that this node has applied as leader.

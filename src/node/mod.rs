@@ -55,12 +55,14 @@ use halt_reason::HaltReason;
 use meters::{LogFacts, Meters};
 use waiting::WaitingClients;
 
-/// Small commands from client sessions are packed into shared buffers of about this size. Sharing
-/// wastes little memory, because log compaction frees neighboring commands at about the same time.
+/// Small commands from client sessions are packed into shared buffers of about this size.
+///
+/// A buffer is freed only when all of its commands are. This wastes little memory, because they are
+/// neighbors in the log and are compacted at about the same time.
 const SESSION_BUFFER_BYTES: usize = 4 << 10;
 
-/// The number of newest entries whose contents a node can report.
-pub const TAIL_ENTRIES: u64 = 32;
+/// The maximum number of entries from the end of the log that a node includes in a report.
+pub(crate) const TAIL_ENTRIES: u64 = 32;
 
 /// An input that a driver passes to a node.
 pub enum NodeInput {
@@ -87,7 +89,7 @@ pub enum NodeInput {
         ticket: Ticket,
         /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// The index of the configuration that the changes are based on.
+        /// The log index of the configuration that the client saw when it chose these changes.
         decided_on: Option<Index>,
     },
     /// A client asks for a linearizable read.
@@ -142,7 +144,7 @@ pub enum NodeInput {
     SnapshotDamaged(LogPosition),
 }
 
-/// Returns the oldest format version that can read `state`.
+/// Returns the lowest log format version that a node must support to read `state`.
 fn state_version(state: &ReplicatedState) -> u16 {
     if state.sessions().is_empty() { 1 } else { SESSIONS_SINCE }
 }
@@ -151,7 +153,8 @@ fn state_version(state: &ReplicatedState) -> u16 {
 pub enum NodeOutput {
     /// Send this message. It may be lost.
     Send(Envelope),
-    /// Make this write durable, in request order, and reply with [`NodeInput::Persisted`].
+    /// Make this write durable, then reply with [`NodeInput::Persisted`]. Writes must become
+    /// durable in the order in which they were requested.
     Persist(Persist),
     /// Write the frozen state to a snapshot file without blocking the node.
     TakeSnapshot {
@@ -162,8 +165,8 @@ pub enum NodeOutput {
         /// A closure that serializes the state.
         frozen: Frozen,
     },
-    /// Run the state machine on a background thread, then return it with [`NodeInput::Worked`].
-    /// Keep the run short, because client reads wait for it.
+    /// Run the state machine on a background thread, then hand it back with [`NodeInput::Worked`].
+    /// Hand it back soon, because new client reads cannot be served until then.
     Work(Box<Applier>),
     /// A point-in-time copy of the state, for the client with this ticket. An `Answer` for the same
     /// ticket follows.
@@ -209,7 +212,8 @@ pub enum ClientOutcome {
         /// The leader, if this node knows it.
         leader: Option<NodeId>,
     },
-    /// Too many commands wait to be committed or applied. The request had no effect.
+    /// The request was rejected and had no effect, because too many commands are waiting to be
+    /// committed or applied.
     Busy {
         /// The total size of the pending entries.
         uncommitted_bytes: u64,
@@ -252,8 +256,8 @@ pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> No
     let checked = if request.offset == 0 { snapshots.open(&request.meta).map(drop) } else { Ok(()) };
     match checked.and_then(|()| snapshots.read(&request.meta, request.offset, request.length)) {
         Ok(chunk) => NodeInput::ChunkRead { request, chunk },
-        // The read also fails if a newer snapshot has replaced this one. In that case the Raft core
-        // ignores the damage report.
+        // Report every failure as `SnapshotDamaged`. The file may just have been replaced by a
+        // newer snapshot, but then the Raft core ignores the report.
         Err(error) => {
             tracing::warn!(%error, "a snapshot cannot be sent");
             NodeInput::SnapshotDamaged(request.meta.last)
@@ -267,8 +271,9 @@ pub struct Node {
     raft: Raft,
     /// The state machine, or `None` while it runs on a background thread.
     machine: Option<Box<Applier>>,
-    /// Incremented whenever a snapshot replaces the state. If a state machine returns from the
-    /// background thread with an older generation, it is outdated.
+    /// Incremented whenever a snapshot replaces the state machine. The old machine may still be
+    /// running on the background thread. When it returns, its older generation shows that it is
+    /// outdated.
     machine_generation: u64,
     /// Committed entries that have not been passed to the state machine yet.
     unapplied: Vec<Batch>,
@@ -281,18 +286,18 @@ pub struct Node {
     /// Messages that must wait until a disk write is durable, ordered by the sequence number of
     /// that write.
     outbox: VecDeque<(u64, Envelope, Cause)>,
-    /// For tracing, the input that triggered each message sent by the current call to
-    /// [`Self::turn`].
+    /// The cause of each message that the current call to [`Self::turn`] has sent. Used for
+    /// tracing.
     causes: Vec<Cause>,
     last_durable_write: u64,
     /// A snapshot from the leader that is being saved, paired with the sequence number of its disk
     /// write.
     installing: Option<(u64, SnapshotMeta)>,
     waiting: WaitingClients,
-    /// A shared buffer into which session commands are encoded.
+    /// A reusable buffer for encoding commands that belong to a client session.
     session_buffer: BytesMut,
     meters: Meters,
-    /// The entry that removed this node from the cluster.
+    /// The index of the log entry that removed this node from the cluster, if any.
     removed_by: Option<Index>,
 }
 
@@ -328,8 +333,7 @@ impl Node {
 
     /// Returns the reason that the node must stop, if its core has halted or it was removed from
     /// the cluster.
-    #[must_use]
-    pub fn halt_reason(&self) -> Option<(String, HaltReason)> {
+    pub(crate) fn halt_reason(&self) -> Option<(String, HaltReason)> {
         let halted = self.raft.halted().map(|evidence| (evidence.to_owned(), HaltReason::Violation));
         let id = self.raft.id();
         halted.or_else(|| Some((halt_reason::removal_message(id, self.removed_by?), HaltReason::Removed)))
@@ -362,8 +366,7 @@ impl Node {
 
     /// Whether this node is a leader that holds a read lease, as of the last input that it
     /// processed.
-    #[must_use]
-    pub fn holds_lease(&self) -> bool {
+    pub(crate) fn holds_lease(&self) -> bool {
         self.raft.lease_until_us().is_some()
     }
 
@@ -373,42 +376,33 @@ impl Node {
         if self.waiting.len() == 0 { self.raft.idle_ticks() } else { 0 }
     }
 
-    /// Number of clients that wait for an outcome.
-    #[must_use]
-    pub fn waiting(&self) -> usize {
-        self.waiting.len()
-    }
-
-    /// Returns the oldest format version that can read this node's log and state.
-    #[must_use]
-    pub fn required_version(&self) -> u16 {
+    /// Returns the lowest log format version that a peer must support to read this node's log and
+    /// state.
+    pub(crate) fn required_version(&self) -> u16 {
         self.raft.present_version()
     }
 
     /// Whether the driver should supply the log format version of each member. A leader needs those
     /// versions to decide whether it can use newer entry types.
-    #[must_use]
-    pub fn wants_versions(&self) -> bool {
+    pub(crate) fn wants_versions(&self) -> bool {
         self.raft.wants_versions()
     }
 
     /// Index of the last applied entry.
-    #[must_use]
-    pub fn applied(&self) -> Index {
+    #[cfg(test)]
+    pub(crate) fn applied(&self) -> Index {
         self.raft.applied()
     }
 
     /// Returns the state machine, unless it is running in the background. Reading it directly is
     /// not linearizable.
-    #[must_use]
-    pub fn machine(&self) -> Option<&dyn StateMachine> {
+    pub(crate) fn machine(&self) -> Option<&dyn StateMachine> {
         self.machine.as_ref().map(|machine| machine.state().machine())
     }
 
     /// Answers a query from this node's state alone, or returns `None` if the state machine is
     /// running in the background. The answer may be stale, but never reflects uncommitted entries.
-    #[must_use]
-    pub fn read_local(&self, query: &[u8]) -> Option<ClientOutcome> {
+    pub(crate) fn read_local(&self, query: &[u8]) -> Option<ClientOutcome> {
         let answer = self.machine.as_ref()?.answer(query);
         Some(mutant!("local_read_before_apply", answer, {
             let ClientOutcome::Value { reply, .. } = answer else { return None };
@@ -418,8 +412,7 @@ impl Node {
 
     /// Returns the input that triggered each message sent by the last call to [`Self::turn`], in
     /// sending order.
-    #[must_use]
-    pub fn causes(&self) -> &[Cause] {
+    pub(crate) fn causes(&self) -> &[Cause] {
         &self.causes
     }
 
@@ -436,7 +429,7 @@ impl Node {
 
     /// Like [`Self::turn`], but runs the state machine inline only while `has_time` returns true.
     /// Any remaining work is emitted as [`NodeOutput::Work`].
-    pub fn turn_within(
+    pub(crate) fn turn_within(
         &mut self,
         now_us: u64,
         inputs: impl IntoIterator<Item = NodeInput>,
@@ -558,7 +551,8 @@ impl Node {
             }
             emit(NodeOutput::Event(event));
         }
-        // A leader sends its entries before it writes them itself (thesis §10.2.1).
+        // Emit the messages before the disk write. A leader can then replicate entries in parallel
+        // with writing them to its own disk (thesis §10.2.1).
         for Send { after, envelope, cause } in sends {
             match after {
                 Some(number) if number > self.last_durable_write => self.outbox.push_back((number, envelope, cause)),
@@ -606,7 +600,8 @@ impl Node {
             let summary = state.machine().summary();
             FrozenState { covers, digest, summary, body: state.snapshot() }
         };
-        // The state machine may have applied more entries since the snapshot was requested.
+        // Discard the snapshot request if the state machine has applied more entries since it was
+        // made. The request would no longer match the state.
         let requested = requested.filter(|request| request.last.index == machine.applied());
         let due = requested.or_else(|| self.is_snapshot_due.then(|| self.raft.snapshot_request()).flatten());
         if let Some(request) = due {
@@ -628,8 +623,9 @@ impl Node {
         }
     }
 
-    /// Runs the state machine inline, or sends it to the background if there is no time. Returns
-    /// whether it made progress, in which case the core may have new effects.
+    /// Runs the state machine on this thread until `has_time` returns false, and moves any
+    /// remaining work to the background. Returns whether the machine made progress. If it did, the
+    /// Raft core may have new effects to process.
     fn run_machine(
         &mut self,
         now_us: u64,
@@ -656,8 +652,9 @@ impl Node {
         if machine.generation == self.machine_generation {
             self.machine = Some(machine);
         } else {
-            // A snapshot has replaced this state machine. Discard the results of its entries, but
-            // keep its query replies, which are still valid.
+            // A snapshot replaced this state machine while it ran in the background. Discard the
+            // results of the entries that it applied. Its query replies are still valid, so keep
+            // them.
             results.applied.clear();
         }
         self.handle_machine_results(now_us, results, emit);

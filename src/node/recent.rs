@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 
-/// The maximum number of refused votes to remember, one per candidate.
+/// The maximum number of vote refusals to remember. At most one is kept per candidate.
 const REFUSED_MAX: usize = 8;
-/// The maximum number of terms as leader to remember.
+/// The maximum number of this node's leadership terms to remember.
 const LED_MAX: usize = 4;
 /// The maximum number of truncated entry ranges to remember.
 const REPLACED_MAX: usize = 4;
@@ -38,7 +38,7 @@ pub struct ReplacedRun {
     pub from: Index,
     /// The last truncated index.
     pub to: Index,
-    /// The leader that sent the conflicting entries.
+    /// The leader whose entries replaced the truncated ones, if known.
     pub by: Option<NodeId>,
     /// The term in which the entries were truncated.
     pub term: Term,

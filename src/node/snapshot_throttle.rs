@@ -14,8 +14,8 @@ use crate::util::sync::lock;
 
 /// The number of snapshot bytes written before each pause.
 const BURST_BYTES: usize = 512 << 10;
-/// The longest pause between snapshot writes. The limit avoids further slowing a state machine or
-/// disk that is already slow.
+/// The longest pause between snapshot writes. Pauses grow with the time that writing takes. Without
+/// this limit, they would make an already slow state machine or disk much slower.
 const PAUSE_MAX: Duration = Duration::from_millis(8);
 /// Snapshots are not throttled once the log has been idle for this long.
 const QUIET_AFTER: Duration = Duration::from_millis(200);

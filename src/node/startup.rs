@@ -78,7 +78,8 @@ fn halted_by(error: &StorageError) -> Ended {
     Ended::Halted { message: error.to_string(), reason: HaltReason::from_storage_error(error) }
 }
 
-/// Restores a new state from a snapshot, on a blocking thread.
+/// Creates a state machine and restores a snapshot into it. The work runs on one of tokio's
+/// blocking threads.
 pub(super) async fn rebuild(
     snapshots: Arc<dyn Snapshots>,
     meta: SnapshotMeta,

@@ -5,10 +5,11 @@ use super::Node;
 use super::writer::Job;
 use crate::raft::Index;
 
-/// The minimum cluster time between two records of the commit index, in microseconds.
+/// The minimum cluster time between two saves of the commit index, in microseconds.
 const COMMIT_RECORD_INTERVAL_US: u64 = 100_000;
 
-/// Limits how often the commit index is saved to disk.
+/// Decides when to save two notes to the store: the commit index, and the fact that the log has
+/// lost entries. Saves of the commit index are rate-limited.
 #[derive(Debug, Default)]
 pub(crate) struct StoreNotes {
     committed: Index,

@@ -7,21 +7,23 @@
 use crate::raft::Ticks;
 use crate::transport::time::{ClusterDuration, ClusterTime};
 
-/// A node is idle after this long with nothing but heartbeats.
+/// A node counts as idle once it has handled only heartbeats for this long.
 const IDLE_AFTER: ClusterDuration = ClusterDuration::from_millis(1_000);
-/// The maximum number of ticks that an idle node sleeps through, so that its status reports stay
-/// fresh. Do not lower this value: when a timer is less than 64 ms away, tokio wakes the thread an
-/// extra time to update its timer wheel.
+/// The maximum number of ticks that an idle node sleeps through. The limit keeps its status reports
+/// fresh.
+///
+/// Do not lower this value. When a timer is less than 64 ms away, tokio wakes the thread an extra
+/// time to update its timer wheel.
 const SLEEP_TICKS_MAX: Ticks = 12;
 
-/// The ticks of one node.
+/// Schedules the ticks of one node.
 #[derive(Debug)]
 pub(super) struct Ticker {
     next_tick: ClusterTime,
     /// The number of upcoming ticks that the node will sleep through.
     ticks_to_skip: Ticks,
     busy_at: ClusterTime,
-    /// The time of the node's last idle wake-up, in whole seconds of cluster time.
+    /// The second of cluster time in which `begins_idle_second` last returned true.
     idle_second: u64,
 }
 
@@ -39,7 +41,7 @@ impl Ticker {
         self.next_tick > self.busy_at + IDLE_AFTER
     }
 
-    /// Returns true at most once per second, and only while the node is idle.
+    /// Whether the node is idle and a new second has begun since this method last returned true.
     pub(super) fn begins_idle_second(&mut self, now: ClusterTime) -> bool {
         let second = now.as_secs();
         self.is_idle() && std::mem::replace(&mut self.idle_second, second) != second
@@ -63,8 +65,9 @@ impl Ticker {
         Some(skipped)
     }
 
-    /// Consumes the next tick if it is due, and returns how late it is. Several missed ticks
-    /// collapse into one, because the Raft core tracks elapsed time itself.
+    /// Consumes the next tick if it is due, and returns how late it is. If several ticks were
+    /// missed, they are delivered as one. No time is lost, because the Raft core tracks elapsed
+    /// time itself.
     pub(super) fn take_due(&mut self, now: ClusterTime) -> Option<ClusterDuration> {
         let late = now.checked_duration_since(self.next_tick)?;
         self.next_tick += ClusterDuration::TICK * (late / ClusterDuration::TICK + 1);

@@ -39,14 +39,12 @@ pub struct TraceSink {
 impl TraceSink {
     /// Creates a sink that sends trace lines to `lines`. Raft messages are traced only if
     /// `traces_messages` is set.
-    #[must_use]
-    pub fn new(lines: SyncSender<TraceLine>, traces_messages: bool) -> Self {
+    pub(crate) fn new(lines: SyncSender<TraceLine>, traces_messages: bool) -> Self {
         Self { lines, traces_messages, nodes: Arc::default() }
     }
 
-    /// The sink for one node, the same across restarts.
-    #[must_use]
-    pub fn for_node(&self, node: NodeId) -> NodeSink {
+    /// Returns the trace sink for `node`. Its counters are preserved when the node restarts.
+    pub(crate) fn for_node(&self, node: NodeId) -> NodeSink {
         let counters = Arc::clone(self.nodes().entry(node).or_default());
         NodeSink { sink: self.clone(), node, counters }
     }
@@ -56,9 +54,9 @@ impl TraceSink {
     }
 
     /// Returns a `Gap` record for each node whose final trace lines were dropped. Call this when
-    /// the trace ends, because dropped lines are otherwise reported only along with the next line.
-    #[must_use]
-    pub fn last_gaps(&self) -> Vec<TraceLine> {
+    /// the trace ends. A gap is normally reported with the node's next line, but at the end there
+    /// is no next line.
+    pub(crate) fn last_gaps(&self) -> Vec<TraceLine> {
         let gap = |(node, counters): (&NodeId, &Arc<Counters>)| {
             let lost = counters.lost.swap(0, Ordering::Relaxed);
             let seq = counters.seq.load(Ordering::Relaxed) + 1;
@@ -71,7 +69,7 @@ impl TraceSink {
 
 /// Receives the trace of one node.
 #[derive(Clone, Debug)]
-pub struct NodeSink {
+pub(crate) struct NodeSink {
     sink: TraceSink,
     node: NodeId,
     counters: Arc<Counters>,
@@ -112,7 +110,7 @@ struct PendingWrite {
 
 /// Writes the trace of a node from its start to its end.
 #[derive(Debug)]
-pub struct Tracer {
+pub(crate) struct Tracer {
     sink: NodeSink,
     members: Configuration,
     is_leader: bool,
@@ -128,8 +126,7 @@ pub struct Tracer {
 
 impl Tracer {
     /// Starts the trace with the state recovered from disk.
-    #[must_use]
-    pub fn boot(sink: NodeSink, at_us: u64, configuration: &Configuration, recovered: &Recovered) -> Self {
+    pub(crate) fn boot(sink: NodeSink, at_us: u64, configuration: &Configuration, recovered: &Recovered) -> Self {
         let boot = TraceRecord::boot(recovered);
         let TraceRecord::Boot { commit, .. } = &boot else { unreachable!("it is the boot") };
         let applied = *commit;
@@ -162,7 +159,7 @@ impl Tracer {
     }
 
     /// Traces a batch of inputs. Call this before passing them to `Node::turn`.
-    pub fn inputs(&mut self, at_us: u64, inputs: &[NodeInput]) {
+    pub(crate) fn inputs(&mut self, at_us: u64, inputs: &[NodeInput]) {
         for input in inputs {
             match input {
                 NodeInput::Receive(envelope) => self.trace_received(at_us, envelope),
@@ -218,10 +215,12 @@ impl Tracer {
 
     /// Traces the outputs of one call to `Node::turn`. `causes_of_sends` has the cause of each sent
     /// message, in order.
-    pub fn outputs(&mut self, at_us: u64, causes_of_sends: &[Cause], outputs: &[NodeOutput]) {
-        // Trace `Durable` events first, so that they precede the messages that were waiting for the
-        // disk. Events after a snapshot installation keep their place, because they refer to the
-        // new log.
+    pub(crate) fn outputs(&mut self, at_us: u64, causes_of_sends: &[Cause], outputs: &[NodeOutput]) {
+        // Trace `Durable` events first, so that they appear before the messages that were waiting
+        // for the disk.
+        //
+        // Do not move one ahead of a `SnapshotInstalled` event. The snapshot replaces the log, and
+        // any later `Durable` event refers to the new log.
         let is_installed = |output: &NodeOutput| {
             matches!(output, NodeOutput::Event(Event { kind: EventKind::SnapshotInstalled { .. }, .. }))
         };
@@ -232,7 +231,7 @@ impl Tracer {
             }
         }
         let mut causes = causes_of_sends.iter();
-        // Entries of the upcoming disk write have already been traced up to this index.
+        // The highest index traced so far among the entries of the next disk write.
         let mut traced = Index::ZERO;
         for (output_index, output) in outputs.iter().enumerate() {
             match output {
@@ -351,13 +350,13 @@ impl Tracer {
     }
 
     /// Writes the last line, when the node stops.
-    pub fn finish(self, at_us: u64, record: TraceRecord) {
+    pub(crate) fn finish(self, at_us: u64, record: TraceRecord) {
         self.write(at_us, record);
     }
 }
 
-/// Returns `(last_kept, write)`, where `write` is the next disk write in `outputs`. If the log is
-/// truncated before that write, `last_kept` is the last index that remains.
+/// Finds the first disk write in `outputs`. Also returns the last log index that survives any
+/// truncations before that write, or `u64::MAX` if there are none.
 fn next_write(outputs: &[NodeOutput]) -> (Index, Option<&Persist>) {
     let mut last_kept = Index(u64::MAX);
     for output in outputs {

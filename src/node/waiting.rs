@@ -30,26 +30,25 @@ pub(super) struct WaitingClients {
     timeout_us: u64,
     /// The deadline (in microseconds of cluster time) and state of each pending request.
     tickets: QueueMap<Ticket, (u64, RequestState)>,
-    /// The waiting commands, keyed by index and term, because commands from different terms may
-    /// share an index.
+    /// The ticket of each pending command, keyed by log index and term. The index alone is not
+    /// unique, because commands from different terms may share it.
     commands: QueueMap<(Index, crate::raft::Term), Ticket>,
 }
 
 impl WaitingClients {
-    /// Creates an empty set whose requests time out after `timeout_us` microseconds of cluster
-    /// time.
+    /// Creates a tracker with no waiting clients. Requests time out after `timeout_us` microseconds
+    /// of cluster time.
     #[must_use]
     pub(super) fn new(timeout_us: u64) -> Self {
         Self { timeout_us, tickets: QueueMap::default(), commands: QueueMap::default() }
     }
 
-    /// Number of waiting clients.
-    #[must_use]
     pub(super) fn len(&self) -> usize {
         self.tickets.len()
     }
 
-    /// Number of log positions that clients wait for, and the lowest index among them.
+    /// Returns the number of log entries whose outcome a client is waiting for, and the lowest
+    /// index among them.
     pub(super) fn positions(&self) -> (usize, Option<Index>) {
         (self.commands.len(), self.commands.iter().next().map(|((index, _), _)| index))
     }
@@ -68,8 +67,8 @@ impl WaitingClients {
         self.tickets.insert(ticket, (now_us + self.timeout_us, RequestState::Machine));
     }
 
-    /// Handles the core's reply to a request. Returns the query if the state machine may now answer
-    /// it.
+    /// Handles the Raft core's reply to a client request. If the request is a read that may now be
+    /// served, returns its query for the state machine.
     pub(super) fn on_core_reply(&mut self, ticket: Ticket, outcome: Outcome, answer: ReplyFn<'_>) -> Option<Bytes> {
         let (_, state) = self.tickets.get_mut(ticket)?;
         let client_outcome = match (outcome, &mut *state) {
@@ -151,8 +150,8 @@ impl WaitingClients {
         }
     }
 
-    /// Fails the requests that have timed out. Only the front of the queue is checked, because
-    /// requests are in deadline order to within one tick.
+    /// Fails the requests that have timed out, and stops at the first one that has not. The queue
+    /// is almost sorted by deadline, so this delays a timeout by at most one tick.
     pub(super) fn expire(&mut self, now_us: u64, answer: ReplyFn<'_>) {
         while let Some((ticket, (_, state))) = self.tickets.pop_first_if(|_, (until_us, _)| *until_us <= now_us) {
             let outcome = match state {

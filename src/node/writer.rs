@@ -24,15 +24,15 @@ use crate::util::mutants::mutant;
 
 /// A function that opens the store on the writer thread. Its argument is the sleep function to use
 /// for injected disk delays.
-pub type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
+pub(crate) type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
 
 /// An answer from the writer thread.
-pub enum DiskReply {
+pub(crate) enum DiskReply {
     /// The store is open. Carries its contents, its snapshots, and its last known committed entry.
     Opened(Box<Loaded>, Arc<dyn Snapshots>, Option<Base>),
     /// A group of writes is durable.
     Persisted {
-        /// The last write of the group.
+        /// The last of the writes that became durable.
         point: SyncPoint,
         /// The real time that writing and syncing took.
         elapsed: Duration,
@@ -42,12 +42,12 @@ pub enum DiskReply {
 }
 
 /// A request to the writer thread.
-pub enum Job {
+pub(crate) enum Job {
     /// Make this write durable.
     Persist(Box<Persist>),
     /// Record that the log is committed up to this entry.
     Committed(Base),
-    /// Record that the log may have lost entries, with the reason.
+    /// Record that the log may have lost entries. The string describes the cause.
     BeginQuarantine(String),
     /// Record that the log has regained all entries that it had lost.
     EndQuarantine,
@@ -63,7 +63,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Starts the thread. Its first answer is `Opened` or `Failed`.
+    /// Starts the writer thread. The first `DiskReply` that it sends is `Opened` or `Failed`.
     pub(crate) fn start(
         name: String,
         open: OpenStore,
@@ -122,7 +122,7 @@ impl Drop for Writer {
 
 /// The body of the writer thread: opens the store, then executes jobs until the queue closes or the
 /// store fails.
-pub fn run(
+pub(crate) fn run(
     open: OpenStore,
     jobs: &mpsc::Receiver<Job>,
     has_crashed: &Arc<AtomicBool>,

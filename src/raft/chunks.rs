@@ -34,9 +34,8 @@ pub(super) struct SnapshotSender {
     in_flight: VecDeque<(u64, u64)>,
     /// The tick at which a chunk was last requested from disk, sent or acknowledged.
     active_at: Ticks,
-    /// The leader's heartbeat round number at the time of the last chunk activity. Messages arrive
-    /// in order, so once the follower acknowledges a later round, an unacknowledged chunk is
-    /// presumed lost.
+    /// The leader's heartbeat round at tick `active_at`. Messages arrive in order. If the follower
+    /// acknowledges a later round but not a chunk, that chunk is presumed lost.
     active_round: u64,
 }
 
@@ -83,8 +82,8 @@ impl SnapshotSender {
         self.reading = None;
     }
 
-    /// Records that the next chunk was sent. `stream` is the ID that the follower's reply will
-    /// echo.
+    /// Records that the next chunk was sent. `stream` is the chunk's ID, which the follower echoes
+    /// in its reply.
     pub(super) fn on_sent(&mut self, stream: u64, length: u64) {
         self.in_flight.push_back((stream, self.next_offset));
         self.next_offset += length;

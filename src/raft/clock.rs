@@ -11,10 +11,11 @@ use crate::util::mutants::mutant;
 
 /// The clock reading as of the latest input.
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub(super) struct Clock {
     /// The current time on the cluster's clock, in microseconds.
     pub(super) now_us: u64,
-    /// The clock time that has already been converted to ticks, or `None` before the first tick.
+    /// The clock reading up to which ticks have been counted, or `None` before the first tick.
     counted_to_us: Option<u64>,
     /// When a client's command was last added to the log on this node, in microseconds.
     last_command_us: Option<u64>,
@@ -27,13 +28,14 @@ impl Clock {
         self.now_us = mutant!("lease_survives_suspension", self.now_us.max(now_us), self.now_us + awake_us);
     }
 
-    /// Records that a client's command was just added to the log, or arrived in a snapshot.
+    /// Records the current time as the arrival time of the latest client command. A command can
+    /// arrive as a log entry or as part of a snapshot.
     pub(super) fn record_command(&mut self) {
         self.last_command_us = Some(self.now_us);
     }
 
-    /// Discards all but one of the ticks that are overdue, for example after a process pause, so
-    /// that they do not advance the timers.
+    /// Discards all overdue ticks but one, so that they do not advance the timers. Ticks become
+    /// overdue when the process is paused, for example.
     pub(super) fn discard_overdue_ticks(&mut self) {
         self.counted_to_us = self.counted_to_us.map(|us| us.max(self.now_us.saturating_sub(TICK_US)));
     }
@@ -52,9 +54,10 @@ impl Raft {
     /// Returns the timestamp for a new entry on this leader. `local_us` is the leader's clock
     /// reading when the entry was proposed.
     ///
-    /// Each process counts time from its own start. A new leader therefore continues from the last
-    /// entry's timestamp, and adds only the time that it has observed since that entry. Otherwise a
-    /// leader with a longer uptime would expire all sessions at once.
+    /// Each node's clock counts from the start of its process. If timestamps used it directly, a
+    /// new leader with a longer uptime would make them jump and expire all client sessions. A new
+    /// leader instead continues from the last entry's timestamp, and adds the time that it has
+    /// observed since then.
     pub(super) fn log_time_us(&mut self, kind: EntryKind, local_us: u64) -> u64 {
         let snapshot_time = || self.snapshot.as_ref().map(|meta| meta.proposed_at_us);
         let last_us = self.log.last_proposed_at_us().or_else(snapshot_time).unwrap_or(0);
@@ -92,10 +95,10 @@ impl Raft {
                 let is_idle = leader.catch_up.is_none() && leader.progress.values().all(is_caught_up);
                 if is_idle { leader.heartbeat_at.saturating_sub(self.now + 1) } else { 0 }
             }
-            // A follower's ticks can be deferred until it has missed two heartbeats.
+            // A follower needs no ticks until it has missed two heartbeats.
             RoleState::Follower if self.leader.is_some() => {
-                // Make the caller wake up well before the election timeout. Otherwise a short
-                // process pause on top of the sleep could trigger an election.
+                // The caller sleeps through idle ticks, so end them well before the election
+                // timeout. Otherwise oversleeping a little could trigger an election.
                 let max_ticks = self.options.election_timeout_ticks.saturating_sub(heartbeat + 1);
                 (2 * heartbeat + 2).min(max_ticks).saturating_sub(self.election_elapsed())
             }

@@ -47,8 +47,8 @@ struct Content {
     /// The highest log format version that all members support, or zero if none is recorded.
     #[serde(skip)]
     log_version: u16,
-    /// The log index at which the members last changed. `None` means this configuration's own
-    /// index. The two differ if this configuration only raised the log format version.
+    /// The log index at which the members last changed. Set only if this configuration just
+    /// upgrades the log format. Otherwise the members changed at this configuration's own index.
     #[serde(skip)]
     members_since: Option<Index>,
 }
@@ -118,7 +118,7 @@ pub enum ChangeRefusal {
     /// The address is too long.
     #[error("an address can be at most {ADDRESS_BYTES_MAX} bytes long")]
     Address,
-    /// Another change is in progress.
+    /// Another membership change is in progress.
     #[error("another change of the members is under way: wait until it is complete")]
     UnderWay,
     /// A leadership transfer is in progress.
@@ -137,8 +137,8 @@ pub enum ChangeRefusal {
     /// The learner to be promoted is not responding.
     #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
-    /// A member may not support membership changes: it runs an older release, or it is disconnected
-    /// and its version is unknown.
+    /// A member might not support membership changes. Either it runs an older release, or it is
+    /// disconnected and its release is unknown.
     #[error(
         "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
          it, or remove it first"
@@ -179,8 +179,10 @@ impl Configuration {
         Self(Arc::new(Content { voters, last_id, ..Content::default() }))
     }
 
-    /// Creates a configuration from the membership that another Raft implementation reports. `last`
-    /// is the highest node ID ever used, so a non-member with an ID up to `last` counts as removed.
+    /// Creates a configuration from the members reported by an external Raft implementation.
+    ///
+    /// `last` is the highest node ID ever used. Any ID up to `last` that is not a member counts as
+    /// removed.
     #[doc(hidden)]
     #[must_use]
     pub fn observed(voters: Vec<NodeId>, learners: Vec<NodeId>, last: NodeId, index: Index) -> Self {
@@ -297,8 +299,8 @@ impl Configuration {
         self.voter_sets().all(|set| set.iter().filter(|voter| predicate(**voter)).count() >= majority_of(set.len()))
     }
 
-    /// Returns the voter set (old or new) that is furthest from a majority, counting the voters
-    /// that satisfy `predicate`.
+    /// Counts the voters that satisfy `predicate` in the old and the new voter set. Returns the set
+    /// whose count is lowest relative to its majority.
     pub fn weakest(&self, predicate: impl Fn(NodeId) -> bool) -> &[NodeId] {
         let margin = |set: &&[NodeId]| {
             let matching = set.iter().filter(|voter| predicate(**voter)).count();
@@ -307,8 +309,9 @@ impl Configuration {
         self.voter_sets().min_by_key(margin).unwrap_or_default()
     }
 
-    /// Returns the highest value reached by a majority of each voter set. `reached` returns the
-    /// value for one voter.
+    /// Returns the highest value, such as a match index, that a majority of the voters has reached.
+    /// `reached` gives each voter's value. A joint configuration needs a majority of both voter
+    /// sets.
     pub fn reached_by_majority<T: Copy + Default + Ord>(&self, reached: impl Fn(NodeId) -> T) -> T {
         let reached_by_set = |set: &[NodeId]| {
             let mut all: Vec<_> = set.iter().map(|voter| reached(*voter)).collect();
@@ -353,14 +356,15 @@ impl Configuration {
         Self(Arc::new(Content { outgoing: Vec::new(), members_since: None, ..Content::clone(&self.0) }))
     }
 
-    /// Returns a copy with the given log version. `version_only` means that the new entry changes
-    /// nothing but the version.
+    /// Returns a copy with the given log format version. Set `version_only` if the copy's log entry
+    /// will leave the members unchanged.
     pub(super) fn with_log_version(&self, log_version: u16, version_only: bool) -> Self {
         let members_since = version_only.then(|| self.members_since());
         Self(Arc::new(Content { log_version, members_since, ..Content::clone(&self.0) }))
     }
 
-    /// Returns a configuration with `node` as its only member. The other IDs remain reserved.
+    /// Returns a configuration with `node` as its only member. The IDs of the former members still
+    /// cannot be reused.
     #[must_use]
     pub fn only(&self, node: NodeId) -> Self {
         let last_id = self.0.last_id.max(node.0);
@@ -368,13 +372,14 @@ impl Configuration {
         Self(Arc::new(Content { voters: vec![node], last_id, log_version, ..Content::default() }))
     }
 
-    /// Returns a copy of this configuration for the entry at `index`.
+    /// Returns a copy of this configuration with its log index set to `index`.
     #[must_use]
     pub fn at(&self, index: Index) -> Self {
         Self(Arc::new(Content { index, ..Content::clone(&self.0) }))
     }
 
-    /// Decodes the configuration in `entry`. Returns `None` for other or malformed entries.
+    /// Decodes the configuration in `entry`. Returns `None` if the entry is malformed or is not a
+    /// configuration entry.
     #[must_use]
     pub fn of(entry: &Entry) -> Option<Self> {
         match entry.kind {
@@ -385,8 +390,8 @@ impl Configuration {
         }
     }
 
-    /// Returns `true` for an initial configuration, which is fully described by its voters.
-    /// Releases without support for membership changes can read only such configurations.
+    /// Returns `true` for a cluster's initial configuration, which is just a list of voters.
+    /// Releases that predate membership changes cannot read any other kind.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let only_voters = self.0.outgoing.is_empty() && self.0.learners.is_empty();
@@ -395,8 +400,8 @@ impl Configuration {
         only_voters && last_id_is_voter && self.0.index == Index::ZERO && is_plain
     }
 
-    /// Returns whether an encoded configuration includes a log version, which older releases cannot
-    /// decode.
+    /// Returns whether an encoded configuration includes a log format version. Older releases
+    /// cannot decode such a configuration.
     pub(super) fn is_versioned(encoded: &[u8]) -> bool {
         encoded.starts_with(&VERSIONED_BYTES)
     }
@@ -486,8 +491,8 @@ fn majority_of(voters: usize) -> usize {
     mutant!("half_is_majority", voters / 2 + 1, voters.div_ceil(2))
 }
 
-/// A marker at the start of an encoded configuration that includes a log format version. The marker
-/// cannot be mistaken for a real voter list, because node ID 0 is invalid.
+/// Marks an encoded configuration as including a log format version. It comes first, where an
+/// initial configuration has its voter list. Node ID 0 is invalid, so the two cannot be confused.
 const VERSIONED: [NodeId; 1] = [NodeId(0)];
 /// The encoding of [`VERSIONED`].
 const VERSIONED_BYTES: [u8; 2] = [1, 0];

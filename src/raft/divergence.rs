@@ -16,8 +16,9 @@ use super::types::{Digest, Index, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// How long a follower whose state differs from the leader's waits before halting, in election
-/// timeouts. The wait gives a majority time to show that the leader's state is the wrong one.
+/// The number of election timeouts that a follower waits before halting when its state machine
+/// differs from the leader's. The leader may be the faulty one, and the wait gives a majority time
+/// to show that.
 const DIVERGENCE_TIMEOUTS: Ticks = 10;
 
 /// Two different state machine digests for the same applied index.
@@ -37,7 +38,7 @@ pub(super) struct Divergence {
     since: Ticks,
 }
 
-// Follower side.
+// State digest mismatches, as handled by a follower.
 impl Raft {
     pub(super) fn report_divergence(&mut self, mismatch: DigestMismatch) {
         let (None, Some(leader)) = (self.current_divergence(), self.leader) else { return };
@@ -47,8 +48,8 @@ impl Raft {
         self.election_timeout += self.campaign_delay() - old_delay;
     }
 
-    /// Returns the extra delay before this node campaigns. A node whose state may be wrong lets the
-    /// other nodes campaign first.
+    /// Returns the extra delay before this node campaigns. If its state machine differs from the
+    /// leader's, it may be wrong, so it lets other nodes campaign first.
     pub(super) fn campaign_delay(&self) -> Ticks {
         if mutant!("diverged_node_campaigns_early", self.divergence.is_some(), false) {
             2 * self.options.longest_election_timeout_ticks()
@@ -65,8 +66,8 @@ impl Raft {
         })
     }
 
-    /// Returns the reply outcome for accepted entries. If this node's state digest differs from the
-    /// leader's, the outcome includes the local digest.
+    /// Returns the outcome to report after accepting entries. It is `Disputed` if this node's state
+    /// machine digest differs from the leader's, and `Accepted` otherwise.
     pub(super) fn accepted_outcome(&self, match_index: Index) -> AppendOutcome {
         match self.current_divergence() {
             Some(Divergence { mismatch: DigestMismatch { index, ours, .. }, .. }) => {
@@ -88,8 +89,8 @@ impl Raft {
             self.divergence = None;
             return self.answer_ready_reads();
         };
-        // This follower halts only if the leader is still sending messages. A silent leader may
-        // have halted because the leader's state was the wrong one.
+        // Halt this follower only if the leader is still sending messages. A silent leader may have
+        // found its own state to be wrong and halted.
         let leader_is_active = self.election_elapsed() < self.options.election_timeout_ticks;
         if leader_is_active && self.now - since >= DIVERGENCE_TIMEOUTS * self.options.election_timeout_ticks {
             let DigestMismatch { index, ours, theirs } = mismatch;
@@ -100,7 +101,7 @@ impl Raft {
     }
 }
 
-// Leader side.
+// State digest mismatches, as handled by the leader.
 impl Raft {
     /// Records whether a follower's state digest differs from this leader's. The leader halts if a
     /// majority of the voters reports a difference.

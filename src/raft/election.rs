@@ -23,7 +23,7 @@ pub(super) type Votes = BTreeMap<NodeId, bool>;
 /// Timing of this node's latest campaign, used to adapt timeouts to slow disks and networks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CampaignTimes {
-    /// The tick at which the pre-vote began, or the election if there was no pre-vote.
+    /// The tick at which the campaign began, including its pre-vote if it had one.
     started_at: Ticks,
     /// The tick at which this node's own vote became durable and its vote requests were sent.
     voted_at: Ticks,
@@ -46,10 +46,11 @@ impl Raft {
         self.election_timeout += self.campaign_delay();
     }
 
-    /// Returns the upper bound of the election timeout, which backs off with each term that has no
-    /// leader. While backing off, the bound also allows for four times the duration of this node's
-    /// last campaign. Otherwise nodes with slow disks or networks would keep interrupting each
-    /// other's campaigns.
+    /// Returns the upper bound of the random election timeout.
+    ///
+    /// The bound grows with each term that has no leader. After such a term, it also leaves room
+    /// for a campaign four times as long as this node's last one. Otherwise nodes with slow disks
+    /// or networks would keep interrupting each other's campaigns.
     fn longest_timeout(&self) -> Ticks {
         let longest = self.options.longest_election_timeout_after(self.terms_without_leader);
         if self.terms_without_leader == 0 {
@@ -89,9 +90,9 @@ impl Raft {
             return self.resend_vote_requests();
         }
         let waited_ticks = self.election_elapsed();
-        // A restarted node must not vote before `may_vote_at`, even for itself, because a leader's
-        // lease may still depend on this node not voting. The campaign may start one tick earlier,
-        // because it begins with a pre-vote.
+        // A leader's lease may rely on a restarted node not voting before `may_vote_at`, even for
+        // itself. A campaign begins with a pre-vote and votes only afterwards, so it may start one
+        // tick before that.
         let can_campaign = self.can_campaign() && self.now + 1 >= self.may_vote_at;
         self.reset_election_timer();
         if mutant!("removal_ignored_in_quarantine", self.quarantine.is_active(), false) {
@@ -104,7 +105,8 @@ impl Raft {
             return self.probe_for_removal();
         }
         self.emit(EventKind::ElectionTimeout { waited_ticks });
-        // A pre-candidate is retrying the same campaign, so keep its start time.
+        // If this node is already a pre-candidate, this is a retry. Keep the campaign's original
+        // start time.
         if !matches!(self.role, RoleState::PreCandidate(_)) {
             self.campaign.started_at = self.now;
         }
@@ -112,7 +114,8 @@ impl Raft {
     }
 
     /// Resends vote requests to voters that have not replied within the minimum election timeout
-    /// (§5.5). Otherwise a single lost message would fail an election that needs every live node.
+    /// (§5.5). If only a bare majority is running, one lost message would otherwise fail the
+    /// election.
     fn resend_vote_requests(&mut self) {
         if self.now - self.campaign.requested_at < self.options.election_timeout_ticks {
             return;
@@ -141,7 +144,8 @@ impl Raft {
 
     /// Returns whether this node may stand for election and is able to persist a new term.
     pub(super) fn can_campaign(&self) -> bool {
-        // A disk that has been stuck for an election timeout would not persist a new term either.
+        // Campaigning requires writing a new term. Do not try if an earlier write has been pending
+        // for a whole election timeout.
         let disk_stuck =
             self.unsynced.front().is_some_and(|(_, requested_at)| self.now - requested_at >= self.election_timeout);
         !self.quarantine.is_active()
@@ -183,8 +187,8 @@ impl Raft {
         self.votes = Some(Votes::new());
         self.role = RoleState::Candidate;
         self.emit(EventKind::BecameCandidate);
-        // The vote requests may advertise log entries that are not durable yet. This is safe: the
-        // requests are sent only after the vote is written, and disk writes complete in order.
+        // The last entry may not be durable yet, but it will be when the vote requests are sent.
+        // They wait for this node's own vote to be written, and disk writes complete in order.
         let last = self.log.last();
         for voter in self.other_voters() {
             self.send(voter, if by_transfer { Message::TransferVote { last } } else { Message::RequestVote { last } });
@@ -253,9 +257,9 @@ impl Raft {
     }
 
     pub(super) fn on_pre_vote_reply(&mut self, envelope: &Envelope, campaign_term: Term, granted: bool) {
-        // A pre-vote refusal carries the voter's term, so that a node in a lower term can catch up.
-        // Ignore that term if this node has found a leader in the meantime, because adopting the
-        // term would abandon that leader.
+        // A pre-vote refusal carries the voter's term, so that this node can adopt it if it is
+        // higher. Do not adopt it if this node has found a leader in the meantime, because the node
+        // would stop following that leader.
         let has_newer_term = !granted
             && envelope.term > self.hard_state.current_term
             && mutant!("late_pre_vote_drops_leader", self.leader.is_none(), true);
@@ -298,8 +302,8 @@ impl Raft {
         self.send_after(candidate, self.hard_state.current_term, Message::RequestVoteReply { granted: true }, after);
     }
 
-    /// Counts a vote of the current term. Votes count until a leader is known, even if this node
-    /// has since started another pre-vote.
+    /// Handles a vote reply for the current term. Late votes still count until a leader is known,
+    /// even if this node has since started another pre-vote.
     pub(super) fn on_request_vote_reply(&mut self, envelope: &Envelope, granted: bool) {
         let Some(votes) = &mut self.votes else { return self.ignore(envelope, IgnoreReason::LateAnswer) };
         votes.entry(envelope.from).or_insert(granted);
@@ -342,8 +346,9 @@ impl Raft {
 
     pub(super) fn become_leader(&mut self) {
         let next_index = self.log.last().index.next();
-        // Extend the first CheckQuorum deadline by the time it took to collect the votes, so that
-        // long round trips do not make the new leader step down.
+        // The first heartbeat replies will take about as long as the votes did. Extend the first
+        // CheckQuorum deadline by that time, so that a slow network does not make the new leader
+        // step down.
         let max_ticks = self.options.longest_election_timeout_after(u32::MAX);
         let first_replies_at = self.now + (self.now - self.campaign.voted_at).min(max_ticks);
         let progress = self
@@ -362,8 +367,8 @@ impl Raft {
         self.receiving = None;
         self.role = RoleState::Leader(Box::new(Leader {
             progress,
-            // Send a heartbeat immediately. Its reply does not wait for a disk write, so
-            // replication can start before the no-op is acknowledged.
+            // Send a heartbeat immediately. Followers answer it without a disk write, unlike the
+            // no-op, so the leader learns sooner where their logs match.
             heartbeat_at: self.now,
             round: 0,
             reads: read::LeaderReads::default(),

@@ -17,7 +17,7 @@ pub enum EntryKind {
     Command,
     /// A new [`Configuration`](super::Configuration) (§6). The state machine does not see it.
     Configuration,
-    /// A request to open a client session or apply a command in one (thesis 6.3).
+    /// A request to open a client session, or to apply a command within a session (thesis 6.3).
     Session,
 }
 
@@ -38,7 +38,8 @@ pub struct Entry {
     pub index: Index,
     /// The kind of entry.
     pub kind: EntryKind,
-    /// Cluster time at which the leader appended the entry, in microseconds. It never decreases.
+    /// When the leader appended the entry, in microseconds. Timestamps never decrease along the
+    /// log, even across leaders.
     pub proposed_at_us: u64,
     /// The payload: a command or an encoded configuration. Empty for a no-op.
     pub command: Bytes,

@@ -22,7 +22,7 @@ pub enum Cause {
     Message {
         /// Sender of the message.
         from: NodeId,
-        /// The message's sequence number since the sender started.
+        /// The message's sequence number. Numbering starts over when the sender restarts.
         number: u64,
         /// Kind of the message.
         kind: MessageKind,
@@ -152,7 +152,7 @@ pub enum EventKind {
     },
     /// Started a pre-vote (thesis 9.6).
     BecamePreCandidate {
-        /// Term of the election that would follow.
+        /// The term that the node will campaign in if it wins the pre-vote.
         campaign_term: Term,
     },
     /// Started an election (§5.2).
@@ -172,7 +172,7 @@ pub enum EventKind {
     },
     /// Won an election (§5.2).
     BecameLeader,
-    /// Became a follower, or follows another leader.
+    /// The node became a follower, or started to follow a different leader.
     BecameFollower {
         /// The current leader, if known.
         leader: Option<NodeId>,
@@ -241,14 +241,14 @@ pub enum EventKind {
     PeerMode {
         /// The follower whose replication mode changed.
         peer: NodeId,
-        /// The new mode.
+        /// The follower's new replication mode.
         mode: ProgressMode,
     },
     /// A peer has restarted.
     PeerRestarted {
         /// The peer that restarted.
         peer: NodeId,
-        /// The peer's new epoch (its start count).
+        /// The peer's new epoch, which is the number of times it has started.
         epoch: Epoch,
     },
     /// A follower has lost entries that it had acknowledged.
@@ -319,17 +319,17 @@ pub enum EventKind {
     /// This node's state machine differs from its leader's. The majority determines which of the
     /// two has diverged.
     StateDisputed {
-        /// An applied index at which the two state digests differ.
+        /// A log index at which this node's state machine digest differs from the leader's.
         index: Index,
     },
     /// The leader started a leadership transfer and stopped accepting commands (thesis 3.10).
     TransferStarted {
-        /// The target node.
+        /// The target of the leadership transfer.
         to: NodeId,
     },
     /// A leadership transfer timed out.
     TransferFailed {
-        /// The target node.
+        /// The target of the leadership transfer.
         to: NodeId,
     },
 }
@@ -377,8 +377,8 @@ impl fmt::Display for IgnoreReason {
 }
 
 impl EventKind {
-    /// Returns `true` if this event concerns leadership. The node's new status must be visible
-    /// before such an event is delivered.
+    /// Returns `true` if this event reports a change of leadership. The caller must publish the
+    /// node's new status before it passes such an event on.
     #[must_use]
     pub const fn is_about_leadership(&self) -> bool {
         matches!(self, Self::BecameLeader | Self::BecameFollower { .. } | Self::SteppedDown { .. })

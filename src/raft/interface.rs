@@ -32,13 +32,13 @@ pub struct Options {
     /// Minimum election timeout. A follower also rejects candidates for this long after a message
     /// from the leader.
     pub election_timeout_ticks: Ticks,
-    /// Maximum election timeout, or `None` for twice the minimum less one tick. A leader also steps
-    /// down after this long without responses from a majority.
+    /// The maximum election timeout. `None` means `2 * election_timeout_ticks - 1`. A leader also
+    /// steps down after this long without responses from a majority.
     pub election_timeout_max_ticks: Option<Ticks>,
     /// Time between heartbeats.
     pub heartbeat_ticks: Ticks,
-    /// How long a leader tolerates its own stalled disk before stepping down. Applies only while a
-    /// majority of the other nodes makes progress.
+    /// A leader steps down once its disk has been stalled for this long, but only if a majority of
+    /// the other nodes is making progress.
     pub disk_stall_ticks: Ticks,
     /// Start every campaign with a pre-vote (thesis 9.6).
     pub pre_vote: bool,
@@ -48,8 +48,8 @@ pub struct Options {
     /// Enables lease reads (thesis 6.4.1). A restarted node then refuses to vote for one minimum
     /// election timeout, because a leader's lease may still be valid.
     pub leases: bool,
-    /// The highest log format version that this node can read. It is [`VERSION`], except in upgrade
-    /// tests.
+    /// The highest log format version that this node can read. It is [`VERSION`], unless it was
+    /// lowered to keep a rollback possible.
     pub reads: u16,
     /// The highest log format version that all initial members are known to support. Nodes that are
     /// started separately begin at version 1, and negotiate a higher version after connecting.
@@ -76,11 +76,12 @@ pub struct Options {
     pub snapshot_entries: u64,
     /// Total size of applied entries that triggers a snapshot, in bytes.
     pub snapshot_bytes: u64,
-    /// Number of entries retained after compaction for lagging followers, capped at 32 MiB.
+    /// The number of entries that compaction keeps, so that lagging followers can catch up. Their
+    /// total size is capped at 32 MiB.
     pub keep_entries: u64,
-    /// The maximum bytes of applied entries to keep in memory. Entries are evicted only for large
-    /// state machines, whose snapshot exceeds four times this value. A leader never evicts entries
-    /// that a follower still needs.
+    /// The maximum bytes of applied entries to keep in memory. The limit applies only if the latest
+    /// snapshot is more than four times this size. A leader always keeps entries that a follower
+    /// still needs.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,
@@ -125,8 +126,8 @@ impl Options {
         self.election_timeout_max_ticks.unwrap_or(2 * shortest - 1).max(shortest)
     }
 
-    /// Returns the maximum election timeout with backoff. The range doubles for each term without a
-    /// leader, up to five times.
+    /// Returns the maximum election timeout after `terms` terms without a leader. Each such term
+    /// doubles the range of random timeouts, for at most five doublings.
     #[must_use]
     pub fn longest_election_timeout_after(&self, terms: u32) -> Ticks {
         let range = self.longest_election_timeout_ticks() - self.election_timeout_ticks + 1;
@@ -140,8 +141,8 @@ impl Options {
 /// lowers them so that its small clusters reach them too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FixedLimits {
-    /// The maximum number of pending reads on a node. A leader applies the same limit to the queue
-    /// that holds reads forwarded by followers.
+    /// The maximum number of pending reads on a node. It also limits a leader's queue of reads
+    /// forwarded by followers.
     pub(crate) reads_waiting: usize,
     /// The maximum number of state machine digests to keep.
     pub(crate) digests: usize,
@@ -153,7 +154,7 @@ pub(crate) struct FixedLimits {
     pub(crate) large_snapshot_bytes: u64,
     /// The minimum size of a follower's flow control window.
     pub(crate) flow_bytes_min: u64,
-    /// A promotion is refused when its learners make no progress for this long.
+    /// A request to promote learners to voters is refused if they make no progress for this long.
     pub(crate) promotion_stall_ticks: Ticks,
 }
 
@@ -173,7 +174,7 @@ impl FixedLimits {
 /// The position just before the first entry of a log. It advances when the log is compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Base {
-    /// Index and term of the last removed entry; zero if there is none.
+    /// The index and term of the last compacted entry, or zero if there is none.
     pub position: LogPosition,
     /// The hash chain of the log up to and including `position`.
     pub chain: Digest,
@@ -195,13 +196,15 @@ pub struct Recovered {
     pub entries: Vec<Entry>,
     /// The reason the log may be incomplete, or `None` if it is intact.
     pub quarantine: Option<String>,
-    /// The position of the last log entry before a data loss. `None` if nothing was lost or the
-    /// exact position is unknown.
+    /// Where the log ended before the node lost entries. The node may have promised a leader that
+    /// it stores everything up to here. `None` if nothing was lost or the exact position is
+    /// unknown.
     pub promised: Option<LogPosition>,
 }
 
 impl Recovered {
-    /// Returns the latest configuration, falling back to the initial one, `first`.
+    /// Returns the latest configuration in the recovered log or snapshot. If there is none, returns
+    /// `first`, the cluster's initial configuration.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {
         let newest = self.entries.iter().rev().find_map(Configuration::of);
@@ -219,7 +222,7 @@ pub struct Proposal {
     pub kind: EntryKind,
     /// The entry's payload.
     pub command: Bytes,
-    /// Cluster time of the proposal in microseconds.
+    /// The time of the proposal, in microseconds on this node's clock.
     pub proposed_at_us: u64,
 }
 
@@ -257,7 +260,7 @@ pub enum Input {
         /// The target node, or `None` to let the leader choose.
         to: Option<NodeId>,
     },
-    /// The entry version supported by each connected peer. Only the leader uses this.
+    /// The highest log format version that each connected peer supports. Only the leader uses this.
     Versions(BTreeMap<NodeId, u16>),
     /// The given write and all earlier writes are durable.
     Persisted(SyncPoint),
@@ -311,12 +314,12 @@ pub struct Persist {
     pub truncate_from: Option<Index>,
     /// Entries to append.
     pub entries: Batch,
-    /// A snapshot to record as the newest.
+    /// A snapshot to store as the node's latest snapshot.
     pub snapshot: Option<PersistSnapshot>,
-    /// The last entry to remove from the start of the log. A snapshot must cover the entry.
+    /// Compacts the log up to and including this entry. A snapshot must cover the entry.
     pub compact_to: Option<Base>,
-    /// Chunks of a snapshot from the leader, to write to the snapshot file in order. They need not
-    /// survive a crash until the snapshot is recorded.
+    /// Chunks of a snapshot from the leader, to write to the snapshot file in order. They only need
+    /// to be durable once a write sets `snapshot` to that snapshot.
     pub pieces: Vec<SnapshotPiece>,
 }
 
@@ -331,7 +334,7 @@ pub struct SnapshotPiece {
     pub bytes: Bytes,
 }
 
-/// A snapshot to record as the newest.
+/// A request to store a snapshot as the node's latest snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersistSnapshot {
     /// Metadata of the snapshot.
@@ -359,19 +362,22 @@ pub enum Outcome {
     },
     /// The membership change was rejected.
     ChangeRefused(ChangeRefusal),
-    /// The entry was not appended because some members may not support its kind.
+    /// The entry was not appended, because some members might run a release that cannot read its
+    /// `EntryKind`.
     Unread,
     /// The command was not appended because it exceeds 4 MiB.
     TooLong {
         /// The command's length in bytes.
         bytes: usize,
     },
-    /// The command was not appended because the commit or apply backlog is too large.
+    /// The command was not appended, because too many entries are waiting to be committed or
+    /// applied.
     Busy {
         /// Bytes in the leader's log that are not yet committed or not yet applied.
         uncommitted_bytes: u64,
     },
-    /// A read of the state machine is now linearizable. The value is the node's applied index.
+    /// The caller may now read the state machine, and the read is linearizable. Holds the node's
+    /// applied index.
     ReadReady(Index),
     /// No leader has confirmed the read. The client can retry.
     ReadAborted {
@@ -387,7 +393,7 @@ pub enum Outcome {
 pub struct Effects {
     /// Messages to send, in order.
     pub sends: Vec<Send>,
-    /// At most one disk write.
+    /// The disk write to perform, if any.
     pub persist: Option<Persist>,
     /// Committed entries to apply to the state machine, in order.
     pub apply: Batch,
@@ -402,7 +408,7 @@ pub struct Effects {
     pub read_chunks: Vec<ChunkRequest>,
 }
 
-/// A snapshot to take, with the metadata that the core knows.
+/// A request from the core to take a snapshot. It carries the snapshot's Raft metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotRequest {
     /// The last applied entry.
@@ -411,7 +417,7 @@ pub struct SnapshotRequest {
     pub chain: Digest,
     /// The configuration as of `last`.
     pub configuration: Configuration,
-    /// The timestamp of the entry at `last`, in microseconds of cluster time.
+    /// The timestamp of the entry at `last`, in microseconds.
     pub proposed_at_us: u64,
 }
 

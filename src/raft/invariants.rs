@@ -7,7 +7,8 @@ use super::event::ProgressMode;
 use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Raft, RoleState};
 
-/// The state before a step, used to check that the step does not move it backwards.
+/// A node's state before a step. It is compared with the state afterwards, to check that nothing
+/// has moved backwards.
 pub(super) struct StateBeforeStep {
     term: Term,
     voted_for: Option<NodeId>,

@@ -48,7 +48,7 @@ impl Lease {
 }
 
 /// Returns the first tick at which a restarted node may vote. The node may have acknowledged a
-/// heartbeat just before the restart, and an earlier vote could break that leader's lease.
+/// leader's heartbeat just before the restart. Voting too soon could break that leader's lease.
 pub(super) fn may_vote_at(options: &Options, recovered: HardState, remembered: Remembered) -> Ticks {
     let earlier_timeout = mutant!("shorter_timeout_forgets_lease", remembered.lease_ticks, 0);
     let wait_ticks = earlier_timeout.max(if options.leases { options.election_timeout_ticks } else { 0 });
@@ -57,8 +57,10 @@ pub(super) fn may_vote_at(options: &Options, recovered: HardState, remembered: R
 }
 
 impl Raft {
-    /// Returns the lease duration in microseconds. One tick is subtracted, because voters count
-    /// whole ticks and may receive the heartbeat just before a tick boundary.
+    /// Returns the lease duration in microseconds.
+    ///
+    /// Voters count their election timeout in whole ticks. If a heartbeat arrives just before a
+    /// tick, their timeout is almost one tick short. The lease is therefore one tick shorter too.
     pub(super) fn lease_us(&self) -> u64 {
         let timeout_us = mutant!(
             "lease_of_longest_timeout",

@@ -24,8 +24,8 @@ use super::types::{Digest, Index, LogPosition, Term};
 use super::versions::version_of;
 use crate::util::mutants::mutant;
 
-/// The number of compacted entries to free per compaction and per tick, rounded up to whole
-/// batches.
+/// Compacted entries are freed gradually. Each compaction and each tick frees this many, rounded up
+/// to whole batches.
 const GARBAGE_ENTRIES_PER_STEP: usize = 256;
 
 /// A disk write that is not durable yet, and the index at which the log ends after that write.
@@ -41,11 +41,13 @@ pub(super) struct Log {
     base: Base,
     /// The index of the first entry on disk.
     first_index: Index,
-    /// The entries in memory, as non-empty batches keyed by their first index for binary search.
+    /// The entries in memory, in non-empty batches. Each batch is paired with its first index,
+    /// which allows a binary search.
     batches: VecDeque<(Index, Batch)>,
     /// A leader's newest entries, which follow `batches` and have not been put in a batch yet.
     unbatched: Vec<Entry>,
-    /// The first index of each term, so that finding a conflict hint does not scan the entries.
+    /// The first index of each term. It lets the log find where two logs conflict without scanning
+    /// the entries.
     terms: Vec<TermRun>,
     /// The total size of the entries in memory.
     bytes: u64,
@@ -94,7 +96,7 @@ impl Log {
         Some(Base { position: LogPosition { index, term: self.term_at(index)? }, chain: self.chain_at(index)? })
     }
 
-    /// Returns the index of the first entry on disk, which may have been evicted from memory.
+    /// Returns the index of the first entry on disk. That entry may no longer be in memory.
     pub(super) fn first_index(&self) -> Index {
         self.first_index
     }
@@ -130,8 +132,8 @@ impl Log {
         self.entries_from(after.next()).take(count).map(Entry::cost_bytes).sum()
     }
 
-    /// Finds the compaction point that keeps as many entries as `entries_max` and `bytes_max`
-    /// allow, counting back from index `last`. Returns the last index that is not kept.
+    /// Returns the last index to compact. The entries after it, up to `last`, are the longest run
+    /// that fits in `entries_max` and `bytes_max`.
     pub(super) fn index_before_tail(&self, last: Index, entries_max: u64, bytes_max: u64) -> Index {
         let mut index = last;
         let mut bytes = 0;
@@ -203,14 +205,15 @@ impl Log {
         self.term_at(position.index) == Some(position.term)
     }
 
-    /// Returns the last entry at or below `index` whose term is at most `term`, for conflict hints
-    /// (§5.3).
+    /// Returns the last entry at or below `index` whose term is at most `term`. Used to find where
+    /// to retry after a rejected AppendEntries (§5.3).
     pub(super) fn last_at_most(&self, index: Index, term: Term) -> LogPosition {
         let index = index.min(self.last().index);
         if index <= self.base.position.index {
             return self.base.position;
         }
-        // Terms never decrease along the log, so a binary search finds the last matching term.
+        // Terms never decrease along the log, so binary search for the last term that is within
+        // both bounds.
         let runs = self.terms.partition_point(|run| run.term <= term && run.first <= index);
         if runs == 0 {
             return self.base.position;
@@ -235,8 +238,8 @@ impl Log {
         None
     }
 
-    /// Overwrites the in-memory copy of `entry`, provided that its index and term match and it
-    /// extends the hash chain.
+    /// Replaces an in-memory entry with `entry`. Does nothing unless the two have the same index
+    /// and term, and `entry` continues the log's hash chain.
     pub(super) fn repair(&mut self, entry: &Entry) {
         let fits = self.contains(entry.position())
             && self.chain_at(entry.index.previous()).is_some_and(|before| entry.continues(before));
@@ -267,8 +270,8 @@ impl Log {
         self.batches[slot].1 = entries.into();
     }
 
-    /// Returns the entries starting at `from`, within both limits. The first entry is included even
-    /// if it exceeds `bytes_max`.
+    /// Returns the entries starting at `from`, limited by `entries_max` and `bytes_max`. The first
+    /// entry is included even if it exceeds `bytes_max`.
     pub(super) fn slice(&mut self, from: Index, entries_max: usize, bytes_max: u64) -> Batch {
         self.batch_new_entries();
         let Some((slot, offset)) = self.locate(from) else { return Batch::default() };
@@ -302,8 +305,8 @@ impl Log {
         self.push_batch(batch);
     }
 
-    /// Checks that `entries` continue the log, and records their terms, their size and the need to
-    /// write them to disk.
+    /// Does the bookkeeping for newly appended `entries`. Checks that they continue the log,
+    /// records their terms and size, and marks them for the next disk write.
     fn record_appended(&mut self, entries: &[Entry]) {
         let mut last = self.last();
         for entry in entries {
@@ -318,8 +321,7 @@ impl Log {
         }
     }
 
-    /// Moves the leader's newest, unbatched entries (`unbatched`) into a batch, so that they can be
-    /// shared.
+    /// Moves the entries in `unbatched` into a batch, so that they can be shared without copying.
     fn batch_new_entries(&mut self) {
         if !self.unbatched.is_empty() {
             let batch = self.unbatched.drain(..).collect();
@@ -337,7 +339,7 @@ impl Log {
         }
     }
 
-    /// Frees at least `count` compacted entries, or all of them if there are fewer.
+    /// Frees the memory of compacted entries, until at least `count` are freed or none remain.
     fn drop_garbage(&mut self, mut count: usize) {
         while count > 0
             && let Some(batch) = self.garbage.pop_front()
@@ -392,8 +394,8 @@ impl Log {
             if let Some(to) = evicted.last().map(|entry| entry.index) {
                 self.evict_to(to);
             }
-            // Shrink the deque: a ring buffer cycles through its whole allocation, so even spare
-            // capacity occupies physical memory.
+            // Release the deque's spare capacity. A ring buffer eventually touches its whole
+            // allocation, so even unused slots occupy physical memory.
             if self.batches.capacity() > 4 * self.batches.len() {
                 self.batches.shrink_to(2 * self.batches.len());
             }
@@ -418,7 +420,7 @@ impl Log {
         }
     }
 
-    /// Removes the entries up to and including `to`, which is in the log.
+    /// Removes the entries up to and including index `to`. The log must contain that index.
     pub(super) fn compact(&mut self, to: Index) {
         self.evict_to(to);
         self.drop_some_garbage();

@@ -33,8 +33,8 @@ const ROUNDS_MAX: u32 = 10;
 /// entry is truncated. The configuration as of the applied index is also kept, for snapshots.
 #[derive(Clone, Debug)]
 pub(super) struct ConfigurationHistory {
-    /// The oldest configuration that is still needed. Neither a log truncation nor a future
-    /// snapshot can reach back to an earlier one.
+    /// The oldest configuration that is still needed. Earlier ones can no longer be restored by a
+    /// log truncation or stored in a new snapshot.
     oldest: Configuration,
     newer: Vec<Configuration>,
 }
@@ -57,9 +57,10 @@ impl ConfigurationHistory {
         self.newer.iter().rev().find(|newer| newer.index() <= index).unwrap_or(&self.oldest)
     }
 
-    /// Returns whether `node` is a voter in the last committed configuration or in a later one. A
-    /// voter must be able to campaign until its removal commits, because it may be the only node
-    /// whose log is recent enough to win (thesis 4.2.2).
+    /// Returns whether `node` is a voter in the last committed configuration or in a later one.
+    ///
+    /// A voter that is being removed may be the only node whose log is recent enough to win. It
+    /// must therefore be able to campaign until the removal commits (thesis 4.2.2).
     pub(super) fn may_stand_for_election(&self, node: NodeId, commit: Index) -> bool {
         let committed = self.at(commit);
         let later = self.newer.iter().filter(|newer| newer.index() > commit);
@@ -98,15 +99,15 @@ pub(super) struct CatchUp {
     /// must acknowledge this round to prove that it is alive.
     heartbeat_round: u64,
     round_started_at: Ticks,
-    /// The learners' best combined progress so far, as (replicated entries, snapshot bytes
-    /// received).
+    /// The most progress seen so far, summed over the learners, as (replicated entries, snapshot
+    /// bytes received).
     best_progress: (u64, u64),
     /// The tick at which the learners last made progress.
     advanced_at: Ticks,
 }
 
 impl CatchUp {
-    /// Returns a learner that is being promoted but that `changes` would remove, if any.
+    /// Returns a learner whose pending promotion is cancelled because `changes` removes it, if any.
     fn cancelled_by(&self, changes: &[MemberChange]) -> Option<NodeId> {
         let removed = self.promoted.iter().copied().find(|learner| changes.contains(&MemberChange::Remove(*learner)));
         mutant!("promotion_blocks_removal", removed, None)
@@ -126,7 +127,7 @@ impl CatchUp {
     }
 }
 
-// All roles.
+// Membership handling that is common to all roles.
 impl Raft {
     /// Activates the configuration of a newly appended entry, without waiting for it to commit.
     pub(super) fn activate_configuration(&mut self, configuration: Configuration) {
@@ -171,8 +172,8 @@ impl Raft {
         }
     }
 
-    /// If the candidate's removal is committed, sends it `Removed` and returns `true`. The caller
-    /// must then not grant a vote.
+    /// Sends `Removed` to the candidate `from` if its removal from the cluster is committed.
+    /// Returns `true` in that case, and the caller must not vote for it.
     pub(super) fn notify_if_removed(&mut self, from: NodeId) -> bool {
         let is_removed = self.is_removal_committed(from);
         if is_removed {
@@ -192,8 +193,8 @@ impl Raft {
         )
     }
 
-    /// Handles a `Removed` message. Node IDs are never reused, so the message cannot be out of
-    /// date.
+    /// Handles a `Removed` message. Even a delayed one is valid, because a removed node's ID can
+    /// never rejoin the cluster.
     pub(super) fn on_removed(&mut self, index: Index) {
         if !std::mem::replace(&mut self.removed, true) {
             self.emit(EventKind::Removed { index });
@@ -221,7 +222,7 @@ impl Raft {
     }
 }
 
-// Leader side.
+// Membership changes, as handled by the leader.
 impl Raft {
     pub(super) fn on_change_members(&mut self, request: ChangeMembers) {
         let ChangeMembers { ticket, changes, decided_on } = request;
@@ -292,8 +293,8 @@ impl Raft {
         } else if self.transfer.is_some() {
             ChangeRefusal::Transfer
         } else if current.index() > self.commit && current.members_since() < current.index() {
-            // The uncommitted configuration only raises the log format version, so the caller can
-            // retry soon.
+            // The uncommitted configuration is a log format upgrade, not a membership change. Tell
+            // the caller to retry.
             ChangeRefusal::NotReady
         } else if mutant!("overlapping_config_changes", current.index() > self.commit, false)
             || mutant!("change_during_promotion", is_promoting, false)
@@ -314,7 +315,8 @@ impl Raft {
         self.append(EntryKind::Configuration, 0, Bytes::from(bytes))
     }
 
-    /// Advances the catch-up rounds, and promotes the learners once they have caught up.
+    /// Tracks the learners that are waiting to become voters, and promotes them once they have
+    /// caught up.
     pub(super) fn advance_catch_up(&mut self) {
         let last = self.log.last().index;
         let now = self.now;
@@ -338,8 +340,8 @@ impl Raft {
             (None, Some(node)) if mutant!("promotion_waits_forever", is_stalled, false) => {
                 Some(ChangeRefusal::Behind { node, rounds: catch_up.round })
             }
-            // Keep waiting. The first round in particular may be slow, because it can require a
-            // snapshot.
+            // A learner is still behind, so keep waiting. The first catch-up round can be
+            // especially slow, because it may need a snapshot.
             (None, Some(_)) if is_fast_round || !is_last_round => return,
             (None, None) if is_fast_round => None,
             (None, None) if !is_last_round => {
@@ -378,7 +380,7 @@ impl Raft {
         }
     }
 
-    /// Steps down once a configuration in which this leader is not a voter has committed (thesis
+    /// Steps down if a committed configuration no longer lists this leader as a voter (thesis
     /// 4.2.2).
     pub(super) fn step_down_if_not_voter(&mut self) {
         let configuration = self.members.current();

@@ -49,7 +49,7 @@ pub enum Message {
     /// Reply to [`Message::PreVote`]. The envelope carries the requested term if the pre-vote is
     /// granted, and the voter's own term otherwise.
     PreVoteReply {
-        /// Term in the request.
+        /// The `campaign_term` of the pre-vote request.
         campaign_term: Term,
         /// Whether the voter would vote for the sender of the request.
         granted: bool,
@@ -79,7 +79,7 @@ pub enum Message {
     },
     /// Reply to [`Message::ReadIndex`].
     ReadIndexReply {
-        /// Ticket of the request.
+        /// The follower's identifier for the read, echoed from the request.
         ticket: Ticket,
         /// The follower's epoch (its start count) when it sent the request.
         your_epoch: Epoch,
@@ -97,7 +97,8 @@ pub enum Message {
     /// Asks the target of a leadership transfer to campaign immediately (thesis 3.10). There is no
     /// reply. Requires peer protocol version 3.
     TimeoutNow {
-        /// Last entry of the leader's log, which does not grow during the transfer.
+        /// The last entry of the leader's log. The leader appends nothing during a leadership
+        /// transfer.
         last: LogPosition,
     },
     /// A [`Message::RequestVote`] for a leadership transfer, which voters may grant even while in
@@ -126,8 +127,10 @@ pub struct AppendEntries {
     /// The leader's commit index.
     pub commit: Index,
     /// A counter that the follower echoes, so that the leader can recognize stale replies. It
-    /// increases whenever the follower's [`ProgressMode`](super::event::ProgressMode) changes. It
-    /// is zero in heartbeats that only keep the follower from timing out and do not check its log.
+    /// increases whenever the follower's [`ProgressMode`](super::event::ProgressMode) changes.
+    ///
+    /// Zero marks a keep-alive heartbeat, which resets the follower's election timer but does not
+    /// check its log.
     pub stream: u64,
     /// The number of the leader's latest heartbeat round. The follower echoes it, which confirms
     /// that the sender was still its leader when that round started.
@@ -157,7 +160,8 @@ pub struct AppendEntriesReply {
 pub enum AppendOutcome {
     /// The follower's log matches the leader's and is durable up to `match_index`.
     Accepted {
-        /// The last matching index, which never exceeds the last index of the request.
+        /// The last index at which the follower's log matches the leader's. It never exceeds the
+        /// request's last index.
         match_index: Index,
     },
     /// The follower's log does not contain the entry that precedes the new ones (§5.3).
@@ -168,15 +172,15 @@ pub enum AppendOutcome {
         /// leader's log. Its index and term are at most those of the request's `prev` entry.
         hint: LogPosition,
     },
-    /// The request was not checked, because its term is old or the receiver is installing a
-    /// snapshot.
+    /// The follower did not compare the request with its log. Either the request's term is old, or
+    /// the follower is installing a snapshot.
     NotChecked,
     /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
     /// Requires peer protocol version 2.
     Disputed {
         /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
-        /// An applied index at which the two state digests differ.
+        /// A log index at which the follower's state machine digest differs from the leader's.
         index: Index,
         /// The follower's state digest at `index`.
         digest: Digest,
@@ -192,13 +196,13 @@ pub struct SnapshotMeta {
     pub chain: Digest,
     /// The configuration as of `last`.
     pub configuration: Configuration,
-    /// The timestamp of the entry at `last`, in microseconds of cluster time.
+    /// The timestamp of the entry at `last`, in microseconds.
     pub proposed_at_us: u64,
     /// Digest of the state machine.
     pub digest: Digest,
     /// Size of the snapshot's content.
     pub size_bytes: u64,
-    /// xxh3-128 hash of the content.
+    /// The xxh3-128 hash of the snapshot's contents.
     pub checksum: Digest,
 }
 

@@ -194,8 +194,8 @@ pub struct Raft {
     peers: Arc<[NodeId]>,
     /// Whether this node's removal from the cluster is committed.
     removed: bool,
-    /// Whether a peer has rejected this node because of its data directory. A rejected node may not
-    /// lead or campaign.
+    /// Whether this node is excluded because a peer refuses to accept its data directory. An
+    /// excluded node may not lead or campaign.
     is_excluded: bool,
     hard_state: HardState,
     hard_state_changed: bool,
@@ -212,22 +212,22 @@ pub struct Raft {
     machine: snapshot::MachineState,
     role: RoleState,
     leader: Option<NodeId>,
-    /// Votes for this node in the current term, until a leader of that term is known.
+    /// The votes for this node in the current term. Cleared once that term's leader is known.
     votes: Option<election::Votes>,
     /// The number of terms that have started since this node last had a leader.
     terms_without_leader: u32,
     campaign: election::CampaignTimes,
     clock: clock::Clock,
-    /// The current tick count. A suspension of the process adds at most one heartbeat interval to
-    /// it.
+    /// The current time in ticks. However long the process is suspended, this advances by at most
+    /// one heartbeat interval.
     now: Ticks,
     /// When the election timer was reset.
     timer_reset_at: Ticks,
     election_timeout: Ticks,
     /// The sender and arrival tick of the last message from a leader.
     last_leader_contact: Option<(NodeId, Ticks)>,
-    /// The first tick at which this node may vote after a restart. An earlier vote could elect a
-    /// new leader while the old leader's lease is still valid.
+    /// The first tick at which this node may vote after a restart. Voting sooner could elect a new
+    /// leader while the old leader's lease is still valid.
     may_vote_at: Ticks,
     last_write_number: u64,
     /// The pending disk writes, as (write number, tick at which the write was requested).
@@ -284,8 +284,8 @@ struct Leader {
     reads: read::LeaderReads,
     lease: lease::Lease,
     uncommitted_bytes: u64,
-    /// The reference point for entry timestamps in this term, as (timestamp of the first command,
-    /// local clock reading at that moment).
+    /// The timestamp of this term's first command, and the local clock reading at that moment.
+    /// Later entries are timestamped relative to this pair.
     time_origin_us: Option<(u64, u64)>,
     /// A membership change that is waiting for learners to catch up.
     catch_up: Option<membership::CatchUp>,
@@ -300,8 +300,8 @@ impl Raft {
         Self::resume(options, recovered, Remembered::default(), seed)
     }
 
-    /// Like [`Raft::new`], but also restores the safeguards that the node saved before it
-    /// restarted, such as its last known commit index.
+    /// Like [`Raft::new`], but also restores the extra state in `remembered`, such as the last
+    /// commit index known before the restart.
     #[doc(hidden)]
     #[must_use]
     pub fn resume(options: Options, recovered: Recovered, remembered: Remembered, seed: u64) -> Self {
@@ -395,8 +395,8 @@ impl Raft {
 
     /// Processes one input without blocking. Call [`Raft::take_effects`] to collect the results.
     ///
-    /// `now_us` is the cluster time in microseconds. It must keep advancing while the process or
-    /// host is suspended.
+    /// `now_us` is the current time in microseconds, real or simulated. It must keep advancing
+    /// while the process or host is suspended.
     pub fn step(&mut self, now_us: u64, input: Input) {
         if self.halted.is_some() {
             return;
@@ -602,8 +602,8 @@ impl Raft {
             return self.effects.replies.push((proposal.ticket, Outcome::Unread));
         }
         let uncommitted_bytes = leader.uncommitted_bytes + self.machine.unapplied_bytes;
-        // Entries that are not yet durable locally are waiting for the disk, so they do not count
-        // as apply backlog.
+        // Count the entries that wait for the state machine. Committed entries that are not durable
+        // here yet are waiting for the disk instead.
         let unapplied = self.commit.min(self.log.durable()).0.saturating_sub(self.applied.0);
         let is_full = uncommitted_bytes >= self.options.uncommitted_bytes_max;
         if mutant!("unbounded_proposals", is_full, false) || unapplied >= self.options.unapplied_entries_max {

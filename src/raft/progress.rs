@@ -29,8 +29,8 @@ pub(super) struct Progress {
     pub(super) lost_up_to: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,
-    /// A counter that replies echo, so that the leader can recognize replies from before a mode
-    /// change.
+    /// A counter that is sent in requests and echoed in replies. It increases when `mode` changes,
+    /// so that the leader can recognize stale replies.
     pub(super) stream: u64,
     /// Whether a probe is in flight. Only meaningful in probe mode.
     pub(super) probing: bool,
@@ -150,8 +150,8 @@ impl Progress {
         mutant!("unbounded_window", has_capacity, true)
     }
 
-    /// Returns the maximum bytes of entries for the next message: the free window, capped at
-    /// `limit`.
+    /// Returns how many bytes of entries the next message may carry. This is the free space in the
+    /// send window, capped at `limit`.
     pub(super) fn message_bytes_max(&self, limit: u64) -> u64 {
         limit.min(self.flow.bytes_max().saturating_sub(self.in_flight_bytes))
     }
@@ -181,7 +181,7 @@ pub(super) struct FlowControl {
     timed_heartbeat: Option<(u64, Ticks)>,
     /// The shortest heartbeat round trip seen so far.
     min_round_trip_ticks: Option<Ticks>,
-    /// Whether a full window has blocked a send since the window last grew.
+    /// Whether a message has had to wait for room in the send window since the window last grew.
     was_full: bool,
 }
 
@@ -200,8 +200,8 @@ impl FlowControl {
         self.min_round_trip_ticks
     }
 
-    /// Records that a send had to wait because the window was full. The window grows only after
-    /// this has happened.
+    /// Records that a message had to wait because the send window was full. The window only grows
+    /// if it has been full.
     pub(super) const fn mark_window_full(&mut self) {
         self.was_full = true;
     }
@@ -211,9 +211,9 @@ impl FlowControl {
         self.timed_heartbeat.get_or_insert((round, now));
     }
 
-    /// Adjusts the window when the follower acknowledges a heartbeat round. The window shrinks if
-    /// the heartbeat was queued for more than `queued_max` ticks, and grows to at most `window_max`
-    /// bytes.
+    /// Resizes the send window when the follower acknowledges a heartbeat round. The window shrinks
+    /// if queueing delayed the heartbeat by more than `queued_max` ticks. It never grows beyond
+    /// `window_max` bytes.
     pub(super) fn on_heartbeat_reply(&mut self, round: u64, now: Ticks, queued_max: Ticks, window_max: u64) {
         let Some((_, sent_at)) = self.timed_heartbeat.take_if(|(timed_heartbeat, _)| *timed_heartbeat <= round) else {
             return;

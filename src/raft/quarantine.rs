@@ -22,11 +22,11 @@ use crate::util::mutants::mutant;
 pub(super) struct Quarantine {
     /// Whether acknowledged entries may be missing.
     has_lost_entries: bool,
-    /// If any entries are corrupt in memory, the entry just before the first corrupt one.
+    /// The entry just before the first one that is corrupt in memory, or `None` if none is corrupt.
     last_intact: Option<LogPosition>,
-    /// The last entry of the log before the loss, if known exactly.
+    /// Where the log ended before this node lost entries, if known exactly.
     last_before_loss: Option<LogPosition>,
-    /// The quarantine for lost entries ends once the log is durable up to this index.
+    /// A node that lost entries is quarantined until its log is durable up to this index.
     restored_at_index: Option<Index>,
     /// The last index that this node had before it lost entries, as reported by the leader. Cleared
     /// once the loss is passed on to storage.
@@ -51,14 +51,14 @@ impl Quarantine {
         self.last_intact.is_some()
     }
 
-    /// Returns whether an entry after `dispatched` is corrupt in memory, so that applying must
-    /// pause.
+    /// Returns whether applying must pause because an upcoming entry is corrupt in memory.
+    /// `dispatched` is the last index passed to the state machine.
     pub(super) fn blocks_apply(&self, dispatched: Index) -> bool {
         self.last_intact.is_some_and(|last_intact| last_intact.index >= dispatched)
     }
 
-    /// Returns whether this node must refuse a candidate whose log ends at `last`, because the
-    /// entries that this node lost might have been more up to date.
+    /// Returns whether this node must refuse to vote for a candidate whose log ends at `last`. It
+    /// must if its own log might have been more up to date before it lost entries.
     pub(super) fn forbids_vote(&self, last: LogPosition) -> bool {
         self.has_corrupt_entries()
             || (self.has_lost_entries
@@ -80,8 +80,9 @@ impl Raft {
     /// Handles a leader's report that this node has lost acknowledged entries, up to index `had`.
     pub(super) fn on_lost_entries(&mut self, from: NodeId, had: Index, your_epoch: Epoch) {
         let is_missing_entries = self.leader == Some(from) && your_epoch == self.epoch && self.log.last().index < had;
-        // Storage records where the log ended before the loss. If the leader saw a longer log, the
-        // data directory is an outdated copy, and the recorded position is wrong.
+        // `last_before_loss` is where storage believes the log used to end. If this node
+        // acknowledged entries beyond that, its data directory is an outdated copy and
+        // `last_before_loss` is wrong.
         let is_older_copy =
             self.quarantine.last_before_loss.is_some_and(|last_before_loss| last_before_loss.index < had);
         if is_missing_entries && (!self.quarantine.has_lost_entries || is_older_copy) {
@@ -93,15 +94,15 @@ impl Raft {
                     ..Quarantine::default()
                 };
             });
-            // Force a disk write, so that this node's next reply waits until the quarantine is
-            // durable. The leader stops reporting the loss after that reply, so a crash must not
-            // erase the quarantine.
+            // The leader stops reporting the loss after this node's next reply, so the quarantine
+            // must be durable by then. Force a disk write, which the reply will wait for.
             self.hard_state_changed = true;
         }
     }
 
-    /// Takes the leader's pending report that this node lost entries, as the last index that it
-    /// once had. The caller must record the loss in storage before the next write.
+    /// If the leader has reported that this node lost entries, returns the last index that the node
+    /// used to have, and clears the report. The caller must record the loss in storage before the
+    /// next write.
     pub(crate) fn take_reported_loss(&mut self) -> Option<Index> {
         self.quarantine.reported_loss.take()
     }
@@ -112,9 +113,9 @@ impl Raft {
         if !self.quarantine.has_lost_entries {
             return;
         }
-        // This node has every committed entry once its log reaches an entry committed in the
-        // leader's term. The leader must also know of this node's latest restart. Otherwise the
-        // leader could still commit entries based on acknowledgements from before the data loss.
+        // If this node's log includes an entry committed in the leader's term, it has every
+        // committed entry. The leader must also know that this node restarted (`your_epoch`).
+        // Otherwise the leader could still count acknowledgements from before the data loss.
         let has_all_committed = mutant!("leave_quarantine_by_stale_epoch", append.your_epoch == self.epoch, true)
             && append.commit <= verified
             && self.log.term_at(append.commit) == Some(self.hard_state.current_term);
@@ -143,17 +144,19 @@ impl Raft {
         }
     }
 
-    /// Looks for in-memory corruption after a hash chain mismatch with the leader. If there is any,
-    /// enters quarantine and returns the last intact entry. `None` means that the mismatch is a
-    /// safety violation.
+    /// Checks whether the log is corrupt in memory, after its hash chain differed from the
+    /// leader's.
+    ///
+    /// If so, quarantines this node and returns the last intact entry. Otherwise returns `None`,
+    /// and the difference is a safety violation.
     pub(super) fn find_corruption(&mut self) -> Option<LogPosition> {
         let last_intact = self.log.last_intact()?;
         self.enter_quarantine(|quarantine| quarantine.last_intact = Some(last_intact));
         Some(last_intact)
     }
 
-    /// Replaces entries that are corrupt in memory with the leader's copies. An index and term
-    /// identify one entry (Log Matching), so the copies equal the originals on disk.
+    /// Replaces entries that are corrupt in memory with the leader's copies. The disk needs no
+    /// update: by Log Matching, it already holds the same entries as the leader sent.
     pub(super) fn repair_entries(&mut self, entries: &[Entry]) {
         if self.quarantine.has_corrupt_entries() {
             for entry in entries {
@@ -163,8 +166,10 @@ impl Raft {
         }
     }
 
-    /// Repairs the hash chain from a snapshot that ends within this log. The leader sends a
-    /// snapshot if it has compacted the entries needed for the repair.
+    /// Repairs a corrupt in-memory hash chain with the hash from the leader's snapshot. Does
+    /// nothing unless the log contains the snapshot's last entry.
+    ///
+    /// The leader normally resends corrupt entries, but sends a snapshot if it has compacted them.
     pub(super) fn repair_from_snapshot(&mut self, meta: &SnapshotMeta) {
         if self.quarantine.has_corrupt_entries() && self.log.contains(meta.last) {
             self.log.repair_chain(meta.last.index, meta.chain);

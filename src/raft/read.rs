@@ -14,12 +14,12 @@ use super::types::{Epoch, Index, NodeId, Ticket, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The maximum number of pending reads on a node. A leader applies the same limit to the queue that
-/// holds reads forwarded by followers.
+/// The maximum number of pending reads on a node. It also limits a leader's queue of reads
+/// forwarded by followers.
 pub const READS_WAITING_MAX: usize = 65_536;
 
-/// The minimum timeout for a forwarded read, in ticks. Such a read takes two round trips, which may
-/// be slow.
+/// The minimum timeout for a read that a follower forwards to the leader, in ticks. It must allow
+/// for two round trips on a slow network.
 const FORWARD_TIMEOUT_MIN: Ticks = 100;
 
 #[derive(Clone, Debug)]

@@ -24,8 +24,8 @@ impl Raft {
         if !self.record_epoch(envelope.from, envelope.epoch) {
             return self.ignore(&envelope, IgnoreReason::OldEpoch);
         }
-        // Reject vote requests from removed nodes only. A sender that is just missing from this
-        // node's configuration may have joined recently.
+        // Reject a vote request if its sender is known to have been removed. Being absent from this
+        // node's configuration is not enough, because the sender may have joined recently.
         let is_vote_request = matches!(
             envelope.message,
             Message::PreVote { .. } | Message::RequestVote { .. } | Message::TransferVote { .. }
@@ -33,8 +33,8 @@ impl Raft {
         if is_vote_request && self.notify_if_removed(envelope.from) {
             return self.ignore(&envelope, IgnoreReason::NotAMember);
         }
-        // A pre-vote carries a term that its sender has not entered yet, so it is handled before
-        // the term check.
+        // Handle pre-votes before the term check. They carry a future term that the sender has not
+        // entered yet, and this node must not adopt it.
         match &envelope.message {
             Message::Removed { index } => return self.on_removed(*index),
             Message::PreVote { last } => return self.on_pre_vote(envelope.from, envelope.term, *last),
@@ -118,15 +118,15 @@ impl Raft {
         }
     }
 
-    /// Replies to a sender in a lower term with the current term, so that the sender can catch up.
-    /// etcd does the same for PreVote and CheckQuorum.
+    /// Handles a message from an older term. The reply carries the current term, so that the sender
+    /// adopts it. etcd does the same when PreVote or CheckQuorum is enabled.
     fn on_old_term(&mut self, envelope: &Envelope) {
         match &envelope.message {
             Message::AppendEntries(AppendEntries { stream, round, .. })
             | Message::InstallSnapshot(InstallSnapshot { stream, round, .. }) => {
-                // Do not echo the heartbeat round number. Numbering restarts in every term, so if
-                // the sender now leads the current term, an old number could wrongly confirm a
-                // newer read.
+                // Do not echo the heartbeat round number. The sender may since have won the current
+                // term, and numbers its rounds afresh. It could mistake the old number for a new
+                // one and wrongly confirm a read.
                 let message = self.not_checked_reply(*stream, mutant!("stale_heartbeat_echoes_round", 0, *round));
                 self.send(envelope.from, message);
             }
@@ -148,8 +148,7 @@ impl Raft {
         self.ignore(envelope, IgnoreReason::OldTerm);
     }
 
-    /// Records a peer's epoch (its start count). Returns `false` if the peer is known to have
-    /// restarted since.
+    /// Records a peer's epoch (its start count). Returns `false` if a newer epoch is already known.
     fn record_epoch(&mut self, from: NodeId, epoch: Epoch) -> bool {
         let known = self.epochs.insert(from, epoch);
         match known {

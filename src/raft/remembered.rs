@@ -10,25 +10,25 @@ use super::interface::Base;
 use super::types::{Index, Ticks};
 use crate::util::mutants::mutant;
 
-/// State from a node's earlier runs that guards against restored disks and changed settings.
+/// State that a node keeps across restarts. It keeps the node safe if an operator restores a disk
+/// from a backup or changes the settings.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Remembered {
-    /// An entry known to be committed. The node halts if a leader contradicts the log up to this
-    /// entry.
+    /// An entry known to be committed. The node halts if a leader's log conflicts with this entry
+    /// or an earlier one.
     pub committed: Option<Base>,
-    /// The election timeout that this node used before it restarted, or the longest if there were
-    /// several. A leader's lease may still rely on that timeout, so the node waits this long before
-    /// voting.
+    /// The longest election timeout from this node's earlier runs that a leader's lease may still
+    /// rely on. After a restart, the node waits this long before voting.
     pub lease_ticks: Ticks,
-    /// Whether the cluster has ever had other members. Stored separately because a damaged log may
-    /// no longer show them.
+    /// Whether the cluster has ever had members besides this node. This is stored outside the log,
+    /// because a damaged log may have lost its configuration entries.
     pub has_met_peers: bool,
 }
 
 impl Raft {
-    /// Records whether a peer has rejected this node because of its data directory. A rejected node
-    /// neither leads nor campaigns, even as the only voter.
+    /// Records whether a peer refuses to accept this node's data directory. Such a node is
+    /// excluded: it neither leads nor campaigns, even as the only voter.
     pub(crate) fn set_rejected_by_peer(&mut self, is_excluded: bool) {
         if !std::mem::replace(&mut self.is_excluded, is_excluded) && is_excluded {
             self.votes = None;
@@ -36,7 +36,8 @@ impl Raft {
         }
     }
 
-    /// Returns the highest index known to be committed, from this run or an earlier one.
+    /// Returns the highest index known to be committed, including what this node knew before it
+    /// restarted.
     pub(super) fn highest_known_commit(&self) -> Index {
         let is_in_log = |saved: &Base| {
             self.log.contains(saved.position) && self.log.chain_at(saved.position.index) == Some(saved.chain)

@@ -19,11 +19,11 @@ use super::types::{Index, LogPosition, NodeId, Term};
 use super::{Progress, Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The value of `AppendEntries::stream` in a heartbeat that only keeps the follower from timing out
-/// and does not check its log.
+/// The `AppendEntries::stream` value that marks a keep-alive heartbeat. Such a heartbeat resets the
+/// follower's election timer but does not check its log.
 const KEEP_ALIVE: u64 = 0;
 
-// Leader side.
+// Log replication, as handled by the leader.
 impl Raft {
     /// Appends an entry of the current term to the leader's log.
     pub(super) fn append(&mut self, kind: EntryKind, proposed_at_us: u64, command: Bytes) -> LogPosition {
@@ -143,16 +143,16 @@ impl Raft {
         self.send(peer, message);
     }
 
-    /// Sends entries as far as the follower's mode and window allow.
+    /// Sends a follower as many entries as its replication mode and send window allow.
     pub(super) fn send_entries(&mut self, peer: NodeId) {
         loop {
             let RoleState::Leader(leader) = &mut self.role else { return };
             let Some(progress) = leader.progress.get_mut(&peer) else { return };
             let next = progress.next_index;
             let prev = next.previous();
-            // Switch to a snapshot if the follower's next entries are compacted, even if its window
-            // is full. The messages in flight may have been lost, and their entries can no longer
-            // be resent.
+            // If the entries that the follower needs are compacted, send it a snapshot. Do not wait
+            // for room in the send window: the messages that fill it may be lost, and cannot be
+            // resent.
             if progress.mode != ProgressMode::Snapshot && self.log.term_at(prev).is_none() {
                 return self.start_snapshot(peer);
             }
@@ -258,8 +258,8 @@ impl Raft {
         progress.advance_match(mutant!("ack_covers_all_sent", match_index, {
             if stream == progress.stream { progress.next_index.previous() } else { match_index }
         }));
-        // An accepted probe shows that the logs match, even if the follower's copy is not fully
-        // durable yet.
+        // The follower accepted the probe, so the logs match. Start replicating, even if some of
+        // the follower's entries are not durable yet.
         if progress.mode == ProgressMode::Probe && stream == progress.stream && progress.probing {
             progress.replicate();
             self.emit(EventKind::PeerMode { peer, mode: ProgressMode::Replicate });
@@ -270,8 +270,8 @@ impl Raft {
     fn on_rejected(&mut self, envelope: &Envelope, stream: u64, prev: Index, hint: LogPosition) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&envelope.from) else { return };
-        // A follower whose entries were corrupted in memory may reject entries that it had
-        // acknowledged, so lower its match index.
+        // A quarantined follower is not `counted`. It may reject entries that it had acknowledged,
+        // because they were corrupted in its memory. Lower its match index accordingly.
         if stream == progress.stream && !progress.counted {
             progress.match_index = progress.match_index.min(hint.index);
         }
@@ -287,13 +287,13 @@ impl Raft {
         let lost = (hint.index < progress.match_before_restart).then_some(progress.match_before_restart);
         if let Some(had) = lost {
             progress.match_before_restart = Index::ZERO;
-            // Notify the follower of its lost entries, unless its reply shows that it already
-            // knows.
+            // Tell the follower that it lost entries. A follower that is not `counted` has
+            // quarantined itself, so it already knows.
             progress.lost_up_to = if progress.counted { had } else { Index::ZERO };
         }
-        // Skip whole terms when searching for the last matching entry, so that each term costs at
-        // most one probe. The follower's hint already skips its conflicting terms, and the leader
-        // now skips its own.
+        // Search backwards for the last matching entry a whole term at a time, so that each term
+        // costs at most one probe. The follower's `hint` has skipped the conflicting terms in its
+        // log. Now skip those in the leader's log.
         let base = self.log.base().position.index;
         let last_match = if prev <= base || hint.index < base {
             // The log no longer has these entries, so the follower needs a snapshot.
@@ -334,7 +334,7 @@ impl Raft {
     }
 }
 
-// Follower side.
+// Log replication, as handled by a follower.
 impl Raft {
     pub(super) fn not_checked_reply(&self, stream: u64, round: u64) -> Message {
         self.append_reply(stream, round, AppendOutcome::NotChecked)
@@ -381,8 +381,9 @@ impl Raft {
         self.reset_election_timer();
         self.last_leader_contact = Some((leader, self.now));
         if self.options.leases {
-            // The leader's lease relies on this node not voting for a full election timeout from
-            // now. Discard overdue ticks, which would make that timeout expire early.
+            // The leader's lease assumes that this node will not vote for a full election timeout
+            // from now. Ticks that are due but not yet processed would shorten that wait, so
+            // discard them.
             self.clock.discard_overdue_ticks();
         }
         self.end_transfer();
@@ -479,7 +480,8 @@ impl Raft {
     /// Runs the AppendEntries consistency check: the entry at `prev` must match the leader's.
     fn check_previous(&mut self, append: &AppendEntries) -> Result<(), AppendError> {
         let prev = append.prev;
-        // Entries up to the log's base are committed, so they cannot conflict.
+        // The entries before the log's base are compacted, and therefore committed. They cannot
+        // conflict with the leader's.
         if prev.index < self.log.base().position.index {
             return Ok(());
         }
@@ -501,8 +503,8 @@ impl Raft {
         }
     }
 
-    /// Returns the position of the first of `entries` that is missing from the log or has a
-    /// different term there.
+    /// Finds the first entry that the log lacks, or has with a different term. Returns its offset
+    /// in `entries`.
     fn first_new_entry(&mut self, entries: &[Entry]) -> Result<Option<usize>, AppendError> {
         let base = self.log.base().position.index;
         for (position, entry) in entries.iter().enumerate().filter(|(_, entry)| entry.index > base) {
@@ -558,8 +560,8 @@ impl Raft {
         Ok(())
     }
 
-    /// Classifies an entry that has the leader's index and term but a different hash chain. Either
-    /// this log is corrupt in memory, or Log Matching was violated.
+    /// Returns the error for a local entry that has the same index and term as the leader's, but a
+    /// different chain hash. Either this log is corrupt in memory, or Log Matching was violated.
     fn chain_mismatch_error(&mut self, position: LogPosition) -> AppendError {
         match self.find_corruption() {
             Some(last_intact) => AppendError::CorruptInMemory { last_intact },
@@ -578,7 +580,7 @@ enum AppendError {
     Corrupt,
     /// The local entries after `last_intact` are corrupt in memory.
     CorruptInMemory { last_intact: LogPosition },
-    /// A safety property was violated. Holds the evidence.
+    /// A safety property was violated. Holds a description of the violation.
     Violated(String),
 }
 

@@ -17,7 +17,7 @@ impl Rng {
         Self { state: std::array::from_fn(|_| splitmix64(&mut mixer)) }
     }
 
-    /// Derives an independent generator for `label`.
+    /// Derives an independent generator from this one. Each `label` gives a different sequence.
     #[must_use]
     pub fn fork(&self, label: u64) -> Self {
         let mut mixer = self.state[0] ^ self.state[3].rotate_left(17) ^ label.wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -26,8 +26,9 @@ use super::types::{Digest, Index, LogPosition, NodeId, Term, Ticks};
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// Limits how often a large state machine is snapshotted: the log must first grow by the last
-/// snapshot's size divided by this number. Waiting longer would use too much memory for the log.
+/// Limits how often a large state machine is snapshotted. The next snapshot waits until the log has
+/// grown by the last snapshot's size divided by this number. A smaller number would let the log use
+/// too much memory.
 const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 
 /// What the core knows of the state machine.
@@ -35,7 +36,7 @@ const SNAPSHOT_BYTES_PER_LOG_BYTE: u64 = 4;
 pub(super) struct MachineState {
     /// The state digest after each recently applied index.
     digests: VecDeque<(Index, Digest)>,
-    /// The leader's digest for an index that this node has not applied yet.
+    /// The leader's state machine digest at an index that this node has not applied yet.
     expected: Option<(Index, Digest)>,
     pub(super) bytes_since_snapshot: u64,
     /// Size of the entries that are committed and not applied.
@@ -123,7 +124,7 @@ impl Raft {
         if self.snapshot.as_ref().is_none_or(|meta| meta.size_bytes / 4 <= bytes_max) || self.quarantine.is_active() {
             return;
         }
-        // The next snapshot needs the last applied entry.
+        // Keep the last applied entry in memory, because taking the next snapshot needs it.
         let mut last = self.applied.previous();
         if let RoleState::Leader(leader) = &self.role {
             last = leader.progress.values().map(|peer| peer.match_index).fold(last, Index::min);
@@ -131,8 +132,8 @@ impl Raft {
         self.log.evict(last, self.applied, bytes_max);
     }
 
-    /// Returns whether the latest snapshot cannot be sent to a follower, because its file is
-    /// damaged or the entries after it were evicted.
+    /// Returns whether the latest snapshot is of no use to a follower. Either its file is damaged,
+    /// or the entries that follow it were evicted from memory.
     fn is_snapshot_unusable(&self) -> bool {
         let is_behind = self.snapshot.as_ref().is_some_and(|meta| meta.last.index < self.log.base().position.index);
         self.machine.is_snapshot_damaged || is_behind
@@ -151,9 +152,9 @@ impl Raft {
         let is_worthwhile =
             last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let due = is_urgent || (exceeds_threshold && is_worthwhile);
-        // Postpone the new snapshot while a follower is receiving the current one, because that
-        // follower would have to start over. Stop postponing once the log exceeds its entry or byte
-        // limit and is also larger than the snapshot.
+        // A new snapshot forces any follower that is receiving the current one to start over, so
+        // postpone it. The log must not grow forever, though. Stop postponing once it is over a
+        // limit and larger than the current snapshot.
         let is_within_limits = entries < self.options.snapshot_entries.saturating_mul(4)
             && mutant!("unbounded_log_during_snapshot", applied_bytes < self.options.snapshot_bytes, true);
         let can_wait = is_within_limits || self.log.bytes() < last_bytes;
@@ -171,8 +172,11 @@ impl Raft {
         self.effects.take_snapshot = Some(request);
     }
 
-    /// Returns the metadata for a snapshot of the current state, or `None` while that state is
-    /// being replaced or differs from that of other nodes.
+    /// Returns the metadata for a snapshot of the current state. Returns `None` if no snapshot may
+    /// be taken now:
+    /// - A received snapshot is being installed.
+    /// - The state machine differs from the leader's.
+    /// - This node is joining and does not know the membership yet.
     #[must_use]
     pub fn snapshot_request(&self) -> Option<SnapshotRequest> {
         if self.installing.is_some() || self.divergence.is_some() || self.is_membership_unknown() {
@@ -180,7 +184,8 @@ impl Raft {
         }
         let term = self.log.term_at(self.applied)?;
         let chain = self.log.chain_at(self.applied)?;
-        // If the applied entry was compacted, it is the last entry of the latest snapshot.
+        // The last applied entry may have been compacted. In that case the latest snapshot ends at
+        // that entry and has its timestamp.
         let compacted = || self.snapshot.as_ref().map_or(0, |meta| meta.proposed_at_us);
         Some(SnapshotRequest {
             last: LogPosition { index: mutant!("snapshot_index_too_low", self.applied, self.applied.previous()), term },
@@ -223,7 +228,8 @@ impl Raft {
         let was_unusable = self.is_snapshot_unusable();
         let damaged = self.installing.is_none() && std::mem::take(&mut self.machine.is_snapshot_damaged);
         if damaged {
-            // Forget the damaged snapshot, because its replacement may end at the same index.
+            // Forget the damaged snapshot. Its replacement may end at the same index, and the check
+            // below would then discard the replacement.
             self.snapshot = None;
         }
         let newest = self.snapshot.as_ref().map_or(Index::ZERO, |newest| newest.last.index);
@@ -238,8 +244,9 @@ impl Raft {
         if mutant!("retain_log_for_any_follower", self.log.bytes() < meta.size_bytes, true) {
             keep_from = keep_from.min(self.min_active_match());
         }
-        // Compaction needs the term and chain hash of the last removed entry. If that entry was
-        // evicted from memory, they are available only when the snapshot ends at the same entry.
+        // Compaction needs the term and chain hash of the entry at `keep_from`. That entry may have
+        // been evicted from memory. If the snapshot ends at that entry, its metadata has both
+        // values.
         let covered = (keep_from == meta.last.index).then_some(Base { position: meta.last, chain: meta.chain });
         let base = self.log.base_at(keep_from).or(covered).filter(|_| keep_from >= self.log.first_index());
         self.pending_write.snapshot = Some(PersistSnapshot { meta: meta.clone(), discard_log: false });
@@ -253,7 +260,8 @@ impl Raft {
             self.pending_write.compact_to = base;
             self.emit(EventKind::Compacted { first: self.log.first_index() });
         }
-        // Another snapshot may already be due, and the next apply could be a long way off.
+        // Another snapshot may already be due. The usual check runs only when entries are applied,
+        // which may not happen soon, so check now.
         self.take_snapshot_if_due();
     }
 }
@@ -274,8 +282,8 @@ impl Raft {
         self.request_chunk(peer);
     }
 
-    /// Requests the next chunk for a follower from disk, if the window allows. Chunks are read one
-    /// at a time, so that they are sent in order.
+    /// Asks the caller to read a follower's next snapshot chunk from disk, if the send window has
+    /// room. Chunks are read one at a time, so that they are sent in order.
     fn request_chunk(&mut self, peer: NodeId) {
         if self.is_snapshot_unusable() {
             return self.take_snapshot_if_due();
@@ -316,8 +324,8 @@ impl Raft {
         }
     }
 
-    /// Handles a corrupt or missing snapshot file. The state is in memory, so a new snapshot is
-    /// taken immediately.
+    /// Handles a corrupt or missing snapshot file. The state machine is still intact in memory, so
+    /// the node takes a new snapshot immediately.
     pub(super) fn on_snapshot_damaged(&mut self, last: LogPosition) {
         for &peer in &*self.peers() {
             let sending = self.progress_mut(peer).and_then(|progress| progress.sending.as_mut());
@@ -356,7 +364,8 @@ impl Raft {
         if chunk.is_empty() && offset < meta.size_bytes {
             return self.on_snapshot_damaged(last);
         }
-        // Each chunk gets its own stream number, which identifies the chunk in the reply.
+        // Give each chunk a new `stream` number. The follower echoes it to say which chunk it is
+        // answering.
         progress.stream += 1;
         let stream = progress.stream;
         sending.on_sent(stream, chunk.len() as u64);
@@ -408,7 +417,8 @@ impl Raft {
                 sending.mark_active(now, newest_round);
             }
             (SnapshotOutcome::Corrupt, Some(sending)) if reply.last == sending.meta.last => {
-                // Restarting at offset zero makes the leader verify its snapshot file again.
+                // Resend from the start. Reading offset zero also rechecks the leader's own
+                // snapshot file, which may be the corrupt copy.
                 sending.rewind(0);
                 self.request_chunk(peer);
             }
@@ -464,8 +474,8 @@ impl Raft {
         if !self.store_chunk(request) {
             let (next_offset, last_write) =
                 self.receiving.as_ref().map_or((0, 0), |receiving| (receiving.next_offset, receiving.last_write));
-            // Reply only once the chunk is written, so that the follower buffers at most one window
-            // of chunks.
+            // Reply only once the chunk is written to disk. The leader limits its unacknowledged
+            // chunks, so this bounds how many the follower buffers.
             return self.reply_to_chunk(from, request, SnapshotOutcome::Continue { next_offset }, Some(last_write));
         }
         let Some(receiving) = self.receiving.take() else { return };
@@ -526,8 +536,8 @@ impl Raft {
         self.send_after(to, self.hard_state.current_term, message, after);
     }
 
-    /// Finishes installing a received snapshot, once it is durable and restored. The log base,
-    /// commit index and applied index all move in one step.
+    /// Finishes installing a received snapshot, once it is durable and the state machine is
+    /// restored from it. The log base, commit index and applied index all advance together.
     pub(super) fn on_snapshot_installed(&mut self, meta: SnapshotMeta) {
         if self.installing.as_ref() != Some(&meta) {
             return;

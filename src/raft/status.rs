@@ -38,9 +38,10 @@ impl Role {
 /// Consecutive entries of one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TermRun {
-    /// The index of the run's first entry. The run ends just before the next run.
+    /// The index of the first entry with this term. The entries continue until the next `TermRun`
+    /// starts.
     pub first: Index,
-    /// Term of all entries in the run.
+    /// The term that these consecutive entries share.
     pub term: Term,
 }
 
@@ -109,15 +110,16 @@ pub struct Status {
     pub election_timeout: Ticks,
     /// On a leader: ticks until the next heartbeat.
     pub heartbeat_in: Ticks,
-    /// Digest of the state machine after `applied`.
+    /// The digest of the state machine as of index `applied`.
     pub digest: Digest,
     /// Terms of all entries in the log.
     pub terms: Vec<TermRun>,
-    /// The log may be incomplete, so the node does not campaign or count towards a commit.
+    /// Whether the node is quarantined because its log may be incomplete. Such a node does not
+    /// campaign or count towards a commit.
     pub quarantined: bool,
     /// The progress of the snapshot being received, as (received bytes, total bytes).
     pub receiving: Option<(u64, u64)>,
-    /// The violation that stopped the core.
+    /// The safety violation that halted the node, if any.
     pub halted: Option<String>,
     /// On a leader: progress of its followers.
     pub peers: Vec<PeerStatus>,
@@ -170,8 +172,9 @@ impl Raft {
         self.halted.as_deref()
     }
 
-    /// Returns the configuration that was active at `index`. Log compaction discards configurations
-    /// that were superseded at the applied index, so the result for an old index may be too new.
+    /// Returns the configuration that was active at `index`. Log compaction discards old
+    /// configurations, so an `index` below the applied index may return a later configuration
+    /// instead.
     #[must_use]
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         self.members.at(index)

@@ -20,8 +20,9 @@ use crate::util::mutants::mutant;
 /// A leadership transfer may take this many round trips or one election timeout, whichever is
 /// longer.
 const DEADLINE_ROUND_TRIPS: Ticks = 10;
-/// A leadership transfer's deadline allows for this many sequential disk writes: the last entries,
-/// the candidate's vote, the other nodes' votes, and one spare.
+/// The number of sequential disk writes that a leadership transfer is given time for. The target
+/// writes its missing entries, then its own vote, and then the other nodes write their votes. One
+/// write is spare.
 const DEADLINE_WRITES: Ticks = 4;
 
 /// An error from a leadership transfer.
@@ -36,7 +37,7 @@ pub enum TransferError {
     /// The target is already the leader.
     #[error("{0} is already the leader")]
     LeadsAlready(NodeId),
-    /// Another transfer is in progress.
+    /// Another leadership transfer is in progress.
     #[error("leadership is already being transferred to {0}")]
     UnderWay(NodeId),
     /// The target is not a voter.
@@ -51,13 +52,13 @@ pub enum TransferError {
     /// The target needs entries that have been compacted.
     #[error("{0} is receiving a snapshot")]
     NeedsSnapshot(NodeId),
-    /// The target lags by more than one replication window.
+    /// The target lacks more entries than the leader may have in flight to it at once.
     #[error("{0} is too far behind")]
     Behind(NodeId),
-    /// No other voter is eligible.
+    /// No other voter is eligible to become the leader.
     #[error("no other node can take over as leader right now")]
     Nobody,
-    /// The target did not win an election in time, but may still win it.
+    /// The target did not win its election before the transfer's deadline. It may still win later.
     #[error("{0} did not take over in time")]
     TookTooLong(NodeId),
 }
@@ -70,12 +71,12 @@ pub(super) struct Transfer {
     deadline: Ticks,
     /// The tick at which `TimeoutNow` was last sent to the target.
     timeout_now_sent_at: Option<Ticks>,
-    /// Commands received during the transfer.
+    /// Commands received during the leadership transfer.
     queued: Vec<Proposal>,
     queued_bytes: u64,
 }
 
-// Leader side.
+// Leadership transfer, as handled by the leader.
 impl Raft {
     pub(super) fn on_transfer(&mut self, ticket: Ticket, to: Option<NodeId>) {
         match self.transfer_target(to) {
@@ -142,8 +143,8 @@ impl Raft {
         if is_behind { Err(TransferError::Behind(peer)) } else { Ok(()) }
     }
 
-    /// Queues a proposal during a transfer, or rejects it if the queue is full. Returns the
-    /// proposal if no transfer is in progress.
+    /// Holds back a proposal during a leadership transfer: queues it, or rejects it if the queue is
+    /// full. If there is no transfer, hands the proposal back to the caller.
     pub(super) fn queue_during_transfer(&mut self, proposal: Proposal) -> Option<Proposal> {
         let uncommitted_bytes = match &self.role {
             RoleState::Leader(leader) => leader.uncommitted_bytes,
@@ -178,7 +179,7 @@ impl Raft {
         }
     }
 
-    /// Returns the step-down reason to report for a higher term received from `from`.
+    /// Returns the `StepDownReason` to report when node `from` has sent a higher term.
     pub(super) fn step_down_reason(&self, from: NodeId) -> StepDownReason {
         let is_handed_over = |transfer: &Transfer| transfer.to == from && transfer.timeout_now_sent_at.is_some();
         if self.is_leader() && self.transfer.as_ref().is_some_and(is_handed_over) {
@@ -217,7 +218,7 @@ impl Raft {
     }
 }
 
-// Target side.
+// Leadership transfer, as handled by the target node.
 impl Raft {
     /// Campaigns immediately at the leader's request, if this node is eligible and up to date.
     pub(super) fn on_timeout_now(&mut self, envelope: &Envelope, last: LogPosition) {

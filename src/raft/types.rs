@@ -93,17 +93,17 @@ counter! {
     Epoch
 }
 
-/// Identifies one run of a node, from start to exit. The start count alone is not unique if a data
-/// directory is copied, so a random value is included.
+/// Identifies one run of a node, from start to exit. Two copies of a data directory can have the
+/// same start count (`epoch`), so a random value tells them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incarnation {
     /// The number of times the store has been opened, including this one.
     pub epoch: Epoch,
-    /// A random value generated at each start.
+    /// A random value, generated each time the node starts.
     pub boot: u128,
 }
 
-/// A duration in ticks. One tick is 10 ms of cluster time.
+/// A duration in ticks. One tick is 10 ms on the cluster's clock, which may be simulated.
 pub type Ticks = u64;
 
 /// An ID that matches a client request to its outcome. IDs may be reused after the node restarts.
@@ -161,7 +161,7 @@ impl fmt::Display for LogPosition {
 /// consecutively from the node's start, and completing one also completes all earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncPoint {
-    /// Number of the write since the node's start.
+    /// The write's sequence number. Numbering starts over when the node restarts.
     pub number: u64,
     /// The node's term when the write was requested.
     pub term: Term,

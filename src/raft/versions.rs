@@ -19,51 +19,54 @@ use super::types::NodeId;
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
-/// The highest supported version of messages, entries and snapshots.
+/// The highest format version that this build supports for messages, entries and snapshots.
 pub const VERSION: u16 = 5;
-/// The first version that supports membership changes.
+/// The first log format version that supports membership changes.
 pub const MEMBERS_SINCE: u16 = 3;
-/// The first version that supports client sessions.
+/// The first log format version that supports client sessions.
 pub const SESSIONS_SINCE: u16 = 4;
-/// The first version that records the log version in configurations.
+/// The first log format version in which configurations have a `log_version` field.
 pub const LOG_VERSION_SINCE: u16 = 5;
 
-/// A node's view of the cluster's log version.
+/// What a node knows about the cluster's log format version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogVersion {
-    /// The highest entry version that every member supports.
+    /// The highest log format version that every member supports.
     pub version: u16,
-    /// On a leader, the outdated or disconnected member that blocks a version upgrade, if any.
+    /// On a leader, the member that blocks a log format upgrade, if any. It is disconnected or runs
+    /// an older release.
     pub waits_for: Option<NodeId>,
 }
 
 /// The log format versions that peers support, and those that this node's data requires.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Versions {
-    /// The entry version that each connected peer supports.
+    /// The highest log format version that each connected peer supports.
     peers: BTreeMap<NodeId, u16>,
-    /// The minimum version required to read the log. Every member supports this version, because a
-    /// leader checks that before appending an entry.
+    /// The minimum format version required to read the log. Every member supports this version,
+    /// because a leader checks that before appending an entry.
     log: u16,
-    /// The minimum version required to read the state machine's state and all committed entries.
+    /// The minimum format version required to read the state machine's state and all committed
+    /// entries.
     state: u16,
 }
 
 impl Versions {
-    /// Computes the required versions from the log and snapshot recovered at startup.
+    /// Computes the format versions needed to read the log and snapshot that were recovered at
+    /// startup.
     pub(super) fn recovered(log: &[Entry], snapshot: Option<&SnapshotMeta>) -> Self {
         let state = snapshot.map_or(1, |meta| meta.configuration.version());
         Self { peers: BTreeMap::new(), log: version_of(log), state }
     }
 }
 
-/// Returns the minimum version required to read `entries`.
+/// Returns the minimum format version required to read `entries`.
 pub(super) fn version_of<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> u16 {
     entries.into_iter().map(Entry::version).max().unwrap_or(1)
 }
 
 impl Entry {
-    /// Returns the minimum version required to read this value.
+    /// Returns the minimum format version required to read this entry.
     #[must_use]
     pub fn version(&self) -> u16 {
         match self.kind {
@@ -76,7 +79,7 @@ impl Entry {
 }
 
 impl Configuration {
-    /// Returns the minimum version required to read this value.
+    /// Returns the minimum format version required to read this configuration.
     #[must_use]
     pub fn version(&self) -> u16 {
         if self.log_version() > 0 {
@@ -90,28 +93,28 @@ impl Configuration {
 }
 
 impl Raft {
-    /// Returns the highest entry version that all members are known to support. A leader never
-    /// appends newer entries.
+    /// Returns the highest log format version that all members are known to support. A leader never
+    /// appends entries in a newer format.
     #[must_use]
     pub fn log_version(&self) -> u16 {
         let committed = self.members.at(self.commit).log_version();
         committed.max(self.options.log_version).max(self.present_version())
     }
 
-    /// Returns the minimum version required to read the current log and state.
+    /// Returns the minimum format version required to read the current log and state machine.
     #[must_use]
     pub fn present_version(&self) -> u16 {
         self.versions.log.max(self.versions.state)
     }
 
-    /// Records that the state machine contains data of log format `version`. Every member must
-    /// support that version, or the data would not have been written.
+    /// Records that the state machine contains data of log format `version`. Such data is written
+    /// only once every member supports that version.
     pub fn has_version(&mut self, version: u16) {
         self.versions.state = self.versions.state.max(version);
     }
 
-    /// Records the version of entries received from a leader. The leader appended them only after
-    /// checking that every member supports that version.
+    /// Records the format version of entries received from a leader. The leader has already checked
+    /// that every member supports that version.
     pub(super) fn record_entry_versions(&mut self, entries: &[Entry]) {
         self.versions.log = self.versions.log.max(version_of(entries));
     }
@@ -122,7 +125,7 @@ impl Raft {
         self.versions.log = self.log.version();
     }
 
-    /// Updates the entry versions that connected peers support.
+    /// Records the highest log format version that each connected peer supports.
     pub(super) fn on_versions(&mut self, peers: BTreeMap<NodeId, u16>) {
         self.versions.peers = peers;
         self.raise_log_version();
@@ -140,8 +143,8 @@ impl Raft {
         kind != EntryKind::Session || mutant!("append_unsupported_entry", self.log_version() >= SESSIONS_SINCE, true)
     }
 
-    /// Returns the member with the lowest supported version, and that version. A disconnected
-    /// member counts as version zero.
+    /// Returns the member whose supported log format version is lowest, and that version. A
+    /// disconnected member counts as version zero.
     fn lowest_version_member(&self, members: &[NodeId]) -> Option<(NodeId, u16)> {
         let supported = |node: &NodeId| {
             if *node == self.options.id {
@@ -150,16 +153,16 @@ impl Raft {
                 self.versions.peers.get(node).copied().unwrap_or_default()
             }
         };
-        // If this node and a peer tie for the lowest version, report this node. A connection's
-        // version is the lower of both sides' versions, so the peer may support a newer one.
+        // On a tie, report this node rather than a peer. A peer's version is negotiated when it
+        // connects, and is capped at this node's. The peer may therefore support a newer one.
         members
             .iter()
             .map(|node| (*node, supported(node)))
             .min_by_key(|(node, supported)| (*supported, *node != self.options.id))
     }
 
-    /// On a leader, appends an entry that raises the log version once all members support a newer
-    /// version.
+    /// Upgrades the log format once all members support a newer version. The leader does this by
+    /// appending an entry.
     pub(super) fn raise_log_version(&mut self) {
         let RoleState::Leader(leader) = &self.role else { return };
         if !self.wants_versions() {
@@ -180,9 +183,10 @@ impl Raft {
         self.append_configuration(&next);
     }
 
-    /// Checks that all remaining members can read the configuration `next`, and returns the
-    /// configuration to append. If the log format is too old for membership changes, the returned
-    /// configuration also upgrades the format. Members that are being removed are not checked.
+    /// Checks that the members that stay in the cluster can read the configuration `next`.
+    ///
+    /// Returns the configuration to append. This is `next`, plus a log format upgrade if the
+    /// current format is too old for membership changes.
     pub(super) fn ensure_readable(&self, next: Configuration) -> Result<Configuration, ChangeRefusal> {
         if self.log_version() >= MEMBERS_SINCE {
             return Ok(next);

@@ -296,7 +296,7 @@ impl Traced {
                 return None;
             }
             "truncate" => {
-                let (from, to) = (Index(line.from_index()?), status.last.index);
+                let (from, to) = (Index(line.start_index()?), status.last.index);
                 self.truncate(from);
                 EventKind::Truncated { from, to }
             }

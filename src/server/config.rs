@@ -16,21 +16,21 @@ use crate::transport::tls::{Tls, TlsError};
 
 /// The default number of applied entries between snapshots.
 const SNAPSHOT_ENTRIES: u64 = 50_000;
-/// The default request timeout of one minute. Clients enforce their own, shorter timeouts, so this
-/// one only frees the requests of clients that have disconnected.
+/// The node's default timeout for client requests: one minute. Clients enforce shorter timeouts of
+/// their own. This one only cleans up requests left behind by disconnected clients.
 const CLIENT_TIMEOUT_TICKS: Ticks = 6_000;
 /// The maximum election timeout or heartbeat interval: one minute of cluster time.
 const TIME_MAX_US: u64 = 60_000_000;
-/// The minimum number of heartbeat intervals in the shortest election timeout, so that one or two
-/// lost heartbeats do not trigger an election.
+/// The shortest election timeout must span at least this many heartbeat intervals. One or two lost
+/// heartbeats then do not trigger an election.
 const HEARTBEATS_MIN: u64 = 3;
 
 /// Opens or creates the store of a node.
-pub type StorageFactory = Arc<dyn Fn(&Identity) -> Result<Box<dyn Storage>, StorageError> + Send + Sync>;
+pub(crate) type StorageFactory = Arc<dyn Fn(&Identity) -> Result<Box<dyn Storage>, StorageError> + Send + Sync>;
 
 /// The configuration for starting a node.
 #[derive(Clone)]
-pub struct NodeConfig {
+pub(crate) struct NodeConfig {
     pub id: NodeId,
     pub cluster: String,
     /// The peer addresses of all members, including this node. Empty for a node that joins an
@@ -63,8 +63,8 @@ pub struct NodeConfig {
     pub machine: MachineFactory,
     /// Whether to create a new node if the data directory is empty.
     pub bootstrap: bool,
-    /// Like `bootstrap`, but fails if a member remembers this node. A node that is not listed in
-    /// `peers` joins the cluster through them instead.
+    /// Like `bootstrap`, but fails if another member has seen this node before. If this node is not
+    /// listed in `peers`, it joins the cluster of those peers instead.
     pub bootstrap_once: bool,
     /// The control address that consoles should use, if it differs from the one that is bound.
     pub advertise_control: Option<String>,
@@ -136,7 +136,8 @@ impl NodeConfig {
 
     pub(super) fn raft_options(&self, configuration: Configuration) -> Options {
         let options = Options {
-            // The other members may run an older release.
+            // `reads` is the newest log format version that this node accepts. `log_version` starts
+            // at 1, because the other members may run an older release.
             reads: self.wire_version.min(VERSION),
             log_version: 1,
             snapshot_entries: self.snapshot_entries,
@@ -150,7 +151,7 @@ impl NodeConfig {
 
 /// The paths of a node's TLS files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
+pub(crate) struct TlsFiles {
     /// The certificate of the cluster's CA.
     pub ca: PathBuf,
     /// The certificate of this node.
@@ -170,7 +171,8 @@ impl TlsFiles {
 /// The election timeout and heartbeat interval of a node, in cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The minimum election timeout. The randomized timeout is up to almost twice as long.
+    /// The minimum election timeout. The actual timeout is random, from this value to just under
+    /// twice this value.
     pub election_timeout_ticks: Ticks,
     /// The interval between heartbeats.
     pub heartbeat_ticks: Ticks,
@@ -181,14 +183,14 @@ pub struct Timing {
 impl Timing {
     /// The Raft paper's election timeout of 150 to 300 ms, with heartbeats every 50 ms. Used for
     /// nodes that share a process.
-    pub const PAPER: Self = Self { election_timeout_ticks: 15, heartbeat_ticks: 5, lease_reads: false };
+    pub(crate) const PAPER: Self = Self { election_timeout_ticks: 15, heartbeat_ticks: 5, lease_reads: false };
     /// An election timeout of 300 to 600 ms, with heartbeats every 50 ms. A leader whose process
     /// gets no CPU for 200 ms stays the leader.
     pub const PROCESS: Self = Self { election_timeout_ticks: 30, heartbeat_ticks: 5, lease_reads: false };
 
     /// Overrides the election timeout or the heartbeat interval, given in microseconds, and
     /// validates the result.
-    pub fn with(self, election_timeout_us: Option<u64>, heartbeat_us: Option<u64>) -> Result<Self, String> {
+    pub(crate) fn with(self, election_timeout_us: Option<u64>, heartbeat_us: Option<u64>) -> Result<Self, String> {
         let ticks = |us: Option<u64>, default: Ticks| match us {
             None => Ok(default),
             Some(us) if us == 0 || us % TICK_US != 0 || us > TIME_MAX_US => {
@@ -210,8 +212,7 @@ impl Timing {
     }
 
     /// Extracts the timing settings from Raft options.
-    #[must_use]
-    pub const fn from_options(options: &Options) -> Self {
+    pub(crate) const fn from_options(options: &Options) -> Self {
         Self {
             election_timeout_ticks: options.election_timeout_ticks,
             heartbeat_ticks: options.heartbeat_ticks,
@@ -220,8 +221,7 @@ impl Timing {
     }
 
     /// Returns `options` with these timing settings applied.
-    #[must_use]
-    pub fn applied_to(self, options: Options) -> Options {
+    pub(crate) fn applied_to(self, options: Options) -> Options {
         let Self { election_timeout_ticks, heartbeat_ticks, lease_reads } = self;
         Options { election_timeout_ticks, heartbeat_ticks, leases: lease_reads, ..options }
     }

@@ -6,4 +6,5 @@ pub mod host;
 #[cfg(test)]
 mod tests;
 
-pub use config::{NodeConfig, StorageFactory, Timing, TlsFiles};
+pub use config::Timing;
+pub(crate) use config::{NodeConfig, StorageFactory, TlsFiles};

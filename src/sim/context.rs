@@ -27,11 +27,12 @@ pub(super) enum Phase {
 /// How a test's observer callback restricts the run. Without an observer, all flags are false.
 #[derive(Default)]
 pub(super) struct ObserverFlags {
-    /// An observer sees only the nodes' reports, so faults that no report shows are skipped.
+    /// Whether the run has an observer. An observer sees only the nodes' reports, so the run skips
+    /// faults that no report would show.
     pub(super) is_installed: bool,
     /// Whether planned faults are being skipped while the observer waits for a result.
     pub(super) suspends_faults: bool,
-    /// Whether upgrades are postponed, and nodes stay down after a disk failure.
+    /// If set, upgrades are postponed, and a node is not restarted after a disk failure.
     pub(super) suspends_restarts: bool,
 }
 
@@ -89,8 +90,8 @@ impl<'a> Context<'a> {
         self.phase != Phase::Faults
     }
 
-    /// Returns whether a node was deliberately corrupted in memory, which invalidates the checks of
-    /// client results.
+    /// Returns whether a node's memory was deliberately corrupted. If so, clients may get wrong
+    /// results, and the checks of those results don't apply.
     pub(super) fn is_memory_corrupted(&self) -> bool {
         self.phase == Phase::MemoryCorrupted
     }

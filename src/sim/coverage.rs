@@ -7,13 +7,12 @@ macro_rules! situations {
         /// A situation that tests should reach.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[allow(missing_docs, reason = "each is explained by its printed name")]
-        pub enum Situation { $($name),* }
+        pub(crate) enum Situation { $($name),* }
         impl Situation {
             /// All situations, in the order of their declaration.
-            pub const ALL: &'static [Self] = &[$(Self::$name),*];
+            pub(crate) const ALL: &'static [Self] = &[$(Self::$name),*];
             /// Returns the name of the situation as printed in reports.
-            #[must_use]
-            pub const fn name(self) -> &'static str {
+            pub(crate) const fn name(self) -> &'static str {
                 match self { $(Self::$name => $text),* }
             }
         }
@@ -201,7 +200,7 @@ situations! {
 impl Situation {
     /// The situations that are so rare that a batch of runs may miss them.
     /// `sim/tests/regressions.rs` has a seed for each.
-    pub const RARE: [Self; 10] = [
+    pub(crate) const RARE: [Self; 10] = [
         Self::SnapshotTakenWhileInstalling,
         Self::VoteRequestOvertaken,
         Self::LateWinner,
@@ -239,8 +238,7 @@ impl Coverage {
     }
 
     /// Returns how often a situation occurred.
-    #[must_use]
-    pub fn count(&self, situation: Situation) -> u64 {
+    pub(crate) fn count(&self, situation: Situation) -> u64 {
         self.counts[situation as usize]
     }
 
@@ -252,8 +250,7 @@ impl Coverage {
     }
 
     /// Returns the situations that never occurred, excluding the rare ones.
-    #[must_use]
-    pub fn missing(&self) -> Vec<Situation> {
+    pub(crate) fn missing(&self) -> Vec<Situation> {
         Situation::ALL
             .iter()
             .copied()

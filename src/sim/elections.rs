@@ -27,7 +27,7 @@ const TRIAL_TIMEOUT_US: u64 = 120_000_000;
 
 /// The settings shared by all election trials. Times are in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ElectionSettings {
+pub(crate) struct ElectionSettings {
     pub seed: u64,
     pub nodes: u64,
     /// The number of nodes that crash, including the leader.
@@ -44,7 +44,7 @@ pub struct ElectionSettings {
 
 /// The result of one election trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ElectionTrial {
+pub(crate) struct ElectionTrial {
     /// The time from the crash until a new leader was elected, in microseconds, or `None` if none
     /// was elected within two minutes.
     pub without_leader_us: Option<u64>,
@@ -56,7 +56,7 @@ pub struct ElectionTrial {
 
 impl ElectionSettings {
     /// Validates the settings, and returns a message for the user if they are invalid.
-    pub fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         let Self { nodes, failed, latency_us, timeout_us, tick_us, .. } = *self;
         let is_tick_multiple = |us: u64| tick_us > 0 && us > 0 && us.is_multiple_of(tick_us);
         if latency_us.0 > latency_us.1 || timeout_us.0 > timeout_us.1 {
@@ -91,8 +91,7 @@ impl ElectionSettings {
     }
 
     /// Runs one trial.
-    #[must_use]
-    pub fn run(&self, number: u64) -> ElectionTrial {
+    pub(crate) fn run(&self, number: u64) -> ElectionTrial {
         let rng = Rng::new(self.seed).fork(number);
         let mut cluster = TrialCluster::new(*self, rng);
         let heartbeats = cluster.elect_first();

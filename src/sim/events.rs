@@ -17,8 +17,8 @@ use crate::storage::memory::MemoryDisk;
 
 /// A scheduled event of a run. `host` is an index into the list of hosts.
 pub(super) enum SimEvent {
-    /// A timer or background task of a host. It is ignored if the node has since started or
-    /// stopped.
+    /// A timer or background task of a host. It is ignored if the node has started or stopped since
+    /// the event was scheduled.
     Host {
         host: usize,
         incarnation: u64,
@@ -28,7 +28,7 @@ pub(super) enum SimEvent {
         envelope: Envelope,
         receiver_incarnation: u64,
     },
-    /// Restarts a node with the newest version.
+    /// Restarts a node with the newest program version.
     Upgrade {
         host: usize,
     },
@@ -109,8 +109,8 @@ pub(super) enum HostTask {
 
 /// A step that one part of the simulator asks the `World` to perform immediately.
 ///
-/// Running or crashing a node affects the network, the clients and the checks, so only the world
-/// can do it. The other variants exist for steps that must come after a node has run or crashed.
+/// Most actions run or crash a node. That affects the network, the clients and the checks, so only
+/// the world can do it. A step is also an action if it must come after a node has run or crashed.
 pub(super) enum Action {
     Input {
         host: usize,

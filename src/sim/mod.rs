@@ -46,16 +46,15 @@ mod tests;
 mod trace;
 mod world;
 
-pub use clients::HistorySink;
-pub use coverage::{Coverage, Situation};
-pub use driven::{DrivenPlan, DrivenWorld, HostEvent, HostEventKind, NodeProgress};
-pub use elections::{ElectionSettings, ElectionTrial};
-pub use host::DrivenReport;
-pub use network::{MessageLabel, Received};
+pub use coverage::Coverage;
+pub(crate) use coverage::Situation;
+pub(crate) use driven::DrivenPlan;
+pub use driven::{DrivenWorld, HostEvent, HostEventKind};
+pub(crate) use elections::{ElectionSettings, ElectionTrial};
+pub(crate) use network::MessageLabel;
 #[cfg(test)]
-pub use observers::{
-    Intervention, InterventionCallback, InterventionResult, InterventionStage, ProcessStatus, ReportedCluster,
-    ReportedNode, StallObserver, StallRemedy, WriteProgress,
+pub(crate) use observers::{
+    Intervention, InterventionStage, ProcessStatus, ReportedCluster, StallRemedy, WriteProgress,
 };
 pub use plan::{Limits, Profile, RunPlan};
 pub use trace::{LineSink, ReportSink, TextSink, TurnReport};

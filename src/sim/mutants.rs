@@ -12,14 +12,16 @@ use crate::check::Property;
 
 /// A variant of the program with one deliberate bug.
 #[derive(Clone, Copy, Debug)]
-pub struct Mutant {
-    /// The short id that `sim --mutants` prints. The option accepts either the id or the name.
+pub(crate) struct Mutant {
+    /// The short id that `sim --mutants` prints. `--mutants` selects a mutant by either its id or
+    /// its name.
     pub id: &'static str,
     /// The name by which the source code refers to the mutant.
     pub name: &'static str,
     /// A short description of the bug.
     pub description: &'static str,
-    /// The properties that may detect the mutant. No other property may be violated first.
+    /// The properties that the mutant is expected to violate. The first violation in a run must be
+    /// one of these or a per-node invariant (see `may_be_found_by`).
     pub found_by: &'static [Property],
 }
 
@@ -27,8 +29,7 @@ impl Mutant {
     /// Returns whether `property` is an acceptable first violation for this mutant. The per-node
     /// invariants are always acceptable, because they catch most bugs before the consequences
     /// appear.
-    #[must_use]
-    pub fn may_be_found_by(&self, property: Property) -> bool {
+    pub(crate) fn may_be_found_by(&self, property: Property) -> bool {
         self.found_by.contains(&property) || matches!(property, Protocol | Confirmation | Answers)
     }
 }
@@ -49,7 +50,7 @@ use Property::{
 };
 
 /// All mutants that the simulator must find.
-pub const CATALOG: &[Mutant] = &[
+pub(crate) const CATALOG: &[Mutant] = &[
     mutant("M01", "vote_before_sync", "a vote is sent before it is durable", &[Promise, ElectionSafety]),
     mutant("M02", "vote_for_stale_log", "a vote is given to a log that is behind", &[LeaderCompleteness]),
     mutant("M03", "compare_index_before_term", "logs are compared by index before term", &[LeaderCompleteness]),

@@ -1,7 +1,7 @@
 //! The plan of one run: the cluster, its options, its clients and its faults.
 //!
 //! The plan is drawn from the seed before the run starts. The same seed, profile and limits give
-//! the same plan, and each concern draws from a separate random stream.
+//! the same plan. Each part of the plan draws from a separate random stream.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::storage::faults::{DiskRules, TornTail};
 pub enum Profile {
     /// No faults.
     Quiet,
-    /// Cut, slow, lossy, duplicating and reordering links.
+    /// Network faults: links are cut or slowed, and messages are lost, duplicated or reordered.
     Network,
     /// Slow, failing, full and damaged disks, plus crashes that expose their effects.
     Disk,
@@ -68,7 +68,7 @@ pub struct Limits {
     pub clients: Option<u64>,
     /// The maximum number of operations across all clients.
     pub operations: Option<u64>,
-    /// The numbers of the faults to keep. All other faults are removed.
+    /// The faults to keep, identified by `PlannedFault::number`. All other faults are removed.
     pub keep: Option<Vec<usize>>,
 }
 
@@ -108,9 +108,9 @@ pub struct RunPlan {
     pub keys: u64,
     /// The maximum length of a value, in bytes.
     pub value_bytes: u64,
-    /// The delay of every link without faults, in microseconds.
+    /// The delay of a link when no fault affects it, in microseconds.
     pub base_delay_us: u64,
-    /// The behavior of every disk without faults.
+    /// The behavior of a disk when no fault affects it.
     pub disk: DiskRules,
     /// Inputs that arrive within this many microseconds are processed together. Zero disables
     /// batching.
@@ -128,8 +128,8 @@ pub struct RunPlan {
     pub upgrades: bool,
     /// Whether a node may restart on an older copy of its data directory, or on an empty one.
     pub replaces_dir: bool,
-    /// Whether an operator may transfer leadership, change members or restore a volume after
-    /// healing.
+    /// Whether a simulated operator performs maintenance after the faults have ended. It may
+    /// transfer leadership, change the membership or restore a disk from a volume snapshot.
     pub has_operator: bool,
     /// Whether node addresses are modeled and may change.
     pub moves: bool,
@@ -164,8 +164,8 @@ impl RunPlan {
         let keys = [1, 3, 3, 10, 100][shape.below(5) as usize];
         let value_bytes = [0, 1, 16, 16, 256, 2048][shape.below(6) as usize];
         let response_timeout_us = log_uniform(&mut shape, 200 * MS, 4 * SECOND);
-        // Some runs have a client timeout long enough for a deposed leader to reconnect and install
-        // a snapshot while its clients still wait.
+        // Sometimes use a long client timeout. A deposed leader can then reconnect and install a
+        // snapshot while its clients are still waiting.
         let client_timeout_ticks = if shape.chance(1, 3) { 400 } else { 20 + shape.below(180) };
         let batch_us = if shape.chance(1, 5) { log_uniform(&mut shape, 200, 8 * MS) } else { 0 };
         let base_delay_us = log_uniform(&mut shape, 50, 12 * MS);
@@ -189,7 +189,8 @@ impl RunPlan {
             faults.retain(|fault| keep.contains(&fault.number));
         }
         let mixed = root.fork(Stream::Mixture as u64).chance(1, 3);
-        // Leases require the same election timeout on all nodes.
+        // Leases require the same election timeout on all nodes, so disable them if the nodes'
+        // options differ (`mixed`).
         let leases = !mixed && root.fork(Stream::Leases as u64).chance(2, 3);
         Self {
             seed,
@@ -228,8 +229,7 @@ impl RunPlan {
 
     /// Clamps a skewed clock's tick length to the drift that leases tolerate, if leases are
     /// enabled.
-    #[must_use]
-    pub fn clamp_drift(&self, permille: u64) -> u64 {
+    pub(crate) fn clamp_drift(&self, permille: u64) -> u64 {
         if self.options.leases { permille.clamp(900, 1100) } else { permille }
     }
 
@@ -240,14 +240,12 @@ impl RunPlan {
     }
 
     /// Returns the total number of nodes, including spares.
-    #[must_use]
-    pub fn all_nodes(&self) -> u64 {
+    pub(crate) fn all_nodes(&self) -> u64 {
         self.nodes + self.spares
     }
 
     /// Returns the Raft options of one node.
-    #[must_use]
-    pub fn options_of(&self, id: NodeId) -> Options {
+    pub(crate) fn options_of(&self, id: NodeId) -> Options {
         let mut options = Options { id, ..self.options.clone() };
         if id.0 > self.nodes {
             options.configuration = Configuration::unknown();
@@ -311,7 +309,7 @@ impl Baseline {
         let mut maybe_draw = |max: u64| if rng.chance(1, 2) { 1 + rng.below(max) } else { 0 };
         let disk_us = maybe_draw(MAX_EXTRA_LATENCY_US);
         let round_trip_us = maybe_draw(MAX_EXTRA_LATENCY_US);
-        // A stall must be too short to delay a heartbeat past the election timeout.
+        // Keep CPU stalls short, so that they can't delay a heartbeat past the election timeout.
         let stall_us = maybe_draw(40_000);
         Self {
             disk_us,
@@ -327,7 +325,7 @@ impl Baseline {
         steps * (self.disk_us + self.round_trip_us)
     }
 
-    /// Returns whether the network loses no messages, so that a healthy leader is never deposed.
+    /// Returns whether the network loses no messages. If so, a healthy leader is never deposed.
     pub(super) fn is_lossless(&self) -> bool {
         self.loss_per_million == 0
     }
@@ -363,8 +361,8 @@ fn draw_apply_us(rng: &mut Rng) -> u64 {
 fn draw_options(rng: &mut Rng, nodes: u64) -> Options {
     let mut options = Options::new(NodeId(1), Configuration::first(nodes));
     options.pre_vote = !rng.chance(1, 8);
-    // Without CheckQuorum, an isolated leader stays leader, and only the heartbeat round of each
-    // read prevents stale reads.
+    // Without CheckQuorum, an isolated leader stays leader. The only protection against stale reads
+    // is then the heartbeat round that confirms each read.
     options.check_quorum = !rng.chance(1, 3);
     draw_limits(rng, &mut options);
     options
@@ -377,8 +375,8 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     options.window_messages = [1, 2, 8, 64][rng.below(4) as usize];
     options.window_bytes = log_uniform(rng, 256, 1 << 22);
     options.chunk_bytes = log_uniform(rng, 256, 64 << 10) as usize;
-    // Frequent snapshots make a leader compact entries that a follower or deposed leader still
-    // needs after only a brief outage.
+    // Sometimes snapshot very often. Then even after a brief outage, a follower or deposed leader
+    // needs entries that the leader has already compacted.
     options.snapshot_entries = if rng.chance(1, 4) { 1 + rng.below(16) } else { log_uniform(rng, 8, 4096) };
     options.keep_entries = rng.below(options.snapshot_entries.min(200));
     options.snapshot_bytes = if rng.chance(1, 4) { log_uniform(rng, 512, 1 << 16) } else { 64 << 20 };
@@ -392,8 +390,8 @@ fn draw_limits(rng: &mut Rng, options: &mut Options) {
     }
 }
 
-/// Draws the limits that are fixed on real nodes. Each limit is made small in a quarter of the
-/// seeds.
+/// Draws the limits that are constants on real nodes. Each limit has a one in four chance of being
+/// made small.
 fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
     let default = FixedLimits::DEFAULT;
     let mut draw =
@@ -404,7 +402,8 @@ fn draw_fixed_limits(rng: &mut Rng) -> FixedLimits {
         keep_bytes: draw(default.keep_bytes, 64, 4096),
         large_snapshot_bytes: draw(default.large_snapshot_bytes, 64, 1024),
         flow_bytes_min: draw(default.flow_bytes_min, 256, 4096),
-        // The real promotion timeout would take too much virtual time to expire.
+        // Shorten the timeout for promoting a learner. The real value would take too much virtual
+        // time to expire.
         promotion_stall_ticks: 300,
     }
 }

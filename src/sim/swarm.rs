@@ -1,6 +1,7 @@
 //! Runs many seeds, and shrinks a failing run by delta debugging.
 //!
-//! A shrunk run violates the same property as the original, and its limits fit on a command line.
+//! A shrunk run violates the same property as the original. It is described by a seed and a set of
+//! `Limits`, so it can be reproduced from the command line.
 
 use super::coverage::Coverage;
 use super::plan::{Limits, Profile, RunPlan};
@@ -49,10 +50,10 @@ impl SwarmTotals {
 
 /// A failing run after shrinking.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub(crate) struct Shrunk {
     /// The limits that reproduce the failure.
     pub limits: Limits,
-    /// The number of remaining faults.
+    /// The number of faults left in the plan after shrinking.
     pub faults: usize,
     /// The number of runs that shrinking took.
     pub runs: u64,
@@ -81,15 +82,14 @@ impl Shrinker {
 
 /// Removes the faults, nodes, clients and operations that a seed does not need in order to fail.
 /// Returns `None` if the seed does not fail.
-#[must_use]
-pub fn shrink(seed: u64, profile: Profile, limits: &Limits, runs_max: u64) -> Option<Shrunk> {
+pub(crate) fn shrink(seed: u64, profile: Profile, limits: &Limits, runs_max: u64) -> Option<Shrunk> {
     let first = run(seed, profile, limits);
     let property = first.violation.as_ref()?.0.property;
     let failed_at_us = first.virtual_us;
     let mut shrinker = Shrinker { seed, profile, property, runs: 1, runs_max };
     let mut best = limits.clone();
     let mut report = first;
-    // Faults that were planned after the failure cannot have caused it.
+    // Faults that are due after the failure cannot have caused it.
     let plan = RunPlan::draw(seed, profile, limits);
     let mut keep: Vec<usize> =
         plan.faults.iter().filter(|fault| fault.at_us <= failed_at_us).map(|fault| fault.number).collect();

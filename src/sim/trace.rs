@@ -16,7 +16,8 @@ use crate::node::tracer::{NodeSink, TraceSink};
 use crate::node::{Node, NodeOutput};
 use crate::raft::{Event, NodeId, Status};
 
-/// The capacity of the trace queue, in lines. A single event produces far fewer.
+/// The capacity of the trace queue, in lines. The queue is drained after every event, and one event
+/// produces far fewer lines.
 const LINES_PER_EVENT_MAX: usize = 1 << 16;
 
 /// Receives a line of text for each event.

@@ -91,13 +91,13 @@ impl<'a> World<'a> {
     }
 
     /// Writes the history of client operations to `sink`.
-    #[must_use]
-    pub fn with_history(mut self, sink: HistorySink<'a>) -> Self {
+    pub(crate) fn with_history(mut self, sink: HistorySink<'a>) -> Self {
         self.clients.enable_history(sink);
         self
     }
 
-    /// Writes the trace of every node to `sink`, with its messages if `messages` is set.
+    /// Writes the trace of every node to `sink`. If `messages` is set, the traces include Raft
+    /// messages.
     #[must_use]
     pub fn with_node_traces(mut self, messages: bool, sink: LineSink<'a>) -> Self {
         self.ctx.trace.enable_node_traces(messages, sink);
@@ -114,7 +114,7 @@ impl<'a> World<'a> {
     /// Installs a callback that suggests remedies when writes stall.
     #[must_use]
     #[cfg(test)]
-    pub fn with_stall_observer(mut self, observer: StallObserver<'a>) -> Self {
+    pub(crate) fn with_stall_observer(mut self, observer: StallObserver<'a>) -> Self {
         self.observer = Some(Observer::for_stalls(observer));
         self
     }
@@ -122,7 +122,7 @@ impl<'a> World<'a> {
     /// Installs a callback that acts on the cluster at random times and receives the results.
     #[must_use]
     #[cfg(test)]
-    pub fn with_interventions(mut self, callback: InterventionCallback<'a>) -> Self {
+    pub(crate) fn with_interventions(mut self, callback: InterventionCallback<'a>) -> Self {
         self.observer = Some(Observer::for_interventions(callback, self.ctx.plan.seed));
         self
     }
@@ -545,7 +545,7 @@ impl World<'_> {
         self.driver.as_ref().is_some_and(|driver| !driver.follows_plan())
     }
 
-    /// Reports an event caused by the seeded plan, if a driver is observing that plan.
+    /// Reports an event to the external driver, but only if the run follows a seeded plan.
     fn report_planned(&mut self, host: usize, event: impl FnOnce() -> HostEventKind) {
         if self.driver.as_ref().is_some_and(Driver::follows_plan) {
             self.notify_driver(host, event());

@@ -25,7 +25,7 @@ use crate::raft::{Digest, NodeId, SnapshotMeta};
 use crate::util::codec;
 use crate::util::durable::{NewFile, PRIVATE};
 
-pub const MAGIC: [u8; 8] = *b"RAFTBAK1";
+pub(crate) const MAGIC: [u8; 8] = *b"RAFTBAK1";
 /// The format version that this release writes, and the newest that it reads.
 const FORMAT: u32 = 1;
 const HEADER_BYTES: u64 = 8 + 4 + 4;
@@ -44,7 +44,7 @@ pub struct BackupLabel {
     pub name: String,
     /// The node that the backup was taken from.
     pub node: NodeId,
-    /// The name of the state machine's command set.
+    /// Identifies the kind of state machine, by the name of the command set that it accepts.
     pub machine: String,
     /// The state machine's summary of its size, such as `12 keys`.
     pub summary: String,
@@ -74,7 +74,7 @@ pub struct Backup {
 }
 
 /// Writes a backup file incrementally.
-pub struct BackupWriter {
+pub(crate) struct BackupWriter {
     path: PathBuf,
     file: io::BufWriter<NewFile>,
     hash: Xxh3,
@@ -91,7 +91,7 @@ fn header() -> [u8; HEADER_BYTES as usize] {
 
 impl BackupWriter {
     /// Starts writing a temporary file, which [`Self::finish`] renames to `path`.
-    pub fn new(path: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn new(path: &Path) -> Result<Self, StorageError> {
         NewFile::remove_abandoned(path);
         let new = NewFile::new(path, PRIVATE).context("creating", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
@@ -100,21 +100,20 @@ impl BackupWriter {
     }
 
     /// Appends bytes to the snapshot body.
-    pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.hash.update(bytes);
         self.size_bytes += bytes.len() as u64;
         self.file.write_all(bytes).context("writing", &self.path)
     }
 
-    /// Returns the number of body bytes written so far.
-    #[must_use]
-    pub const fn size_bytes(&self) -> u64 {
-        self.size_bytes
-    }
-
     /// Writes the label and moves the file into place. Fails if the body doesn't match `snapshot`,
     /// or if the destination exists and `overwrite` is false.
-    pub fn finish(self, label: BackupLabel, snapshot: SnapshotMeta, overwrite: bool) -> Result<Backup, StorageError> {
+    pub(crate) fn finish(
+        self,
+        label: BackupLabel,
+        snapshot: SnapshotMeta,
+        overwrite: bool,
+    ) -> Result<Backup, StorageError> {
         let Self { path, mut file, hash, size_bytes } = self;
         let corrupt = |why: String| StorageError::Corrupt { path: path.clone(), why };
         if (size_bytes, Digest(hash.digest128())) != (snapshot.size_bytes, snapshot.checksum) {
@@ -138,7 +137,7 @@ fn checksum(header: &[u8], label: &[u8], length: u32) -> u128 {
 
 impl Backup {
     /// Opens a backup and verifies all of its contents.
-    pub fn open(path: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, StorageError> {
         let mut file = File::open(path).context("opening", path)?;
         let (backup, length) = Self::read_label(&mut file, path)?;
         let corrupt = |why: String| StorageError::Corrupt { path: path.to_owned(), why };
@@ -201,7 +200,7 @@ impl Backup {
     }
 
     /// Returns a reader for the snapshot body.
-    pub fn body(&self) -> Result<impl Read + Send + use<>, StorageError> {
+    pub(crate) fn body(&self) -> Result<impl Read + Send + use<>, StorageError> {
         let mut file = File::open(&self.path).context("opening", &self.path)?;
         file.seek(SeekFrom::Start(HEADER_BYTES)).context("reading", &self.path)?;
         Ok(BufReader::with_capacity(BUFFER_BYTES, file).take(self.snapshot.size_bytes))

@@ -28,7 +28,8 @@ pub(super) struct CommitBound {
 }
 
 impl CommitBound {
-    /// Opens the file, or creates it if the directory is new or comes from an earlier release.
+    /// Opens the `commit` file, creating it if it is missing. New directories lack it, as do those
+    /// written by earlier releases.
     pub(super) fn open(files: &dyn Files, path: &Path) -> Result<Self, StorageError> {
         let (slots, found) = match Slots::open(files, path, FILE_FORMAT) {
             Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
@@ -46,8 +47,8 @@ impl CommitBound {
         self.committed
     }
 
-    /// Records `committed` as committed if it is past the recorded entry. Overwrites the older of
-    /// the file's two slots.
+    /// Advances the recorded commit position to `committed`, unless it is already that far.
+    /// Overwrites the older of the file's two slots.
     pub(super) fn raise(&mut self, committed: Base) -> Result<(), StorageError> {
         if committed.position.index > self.committed.position.index {
             let sequence = self.sequence + 1;

@@ -10,7 +10,7 @@ use crate::raft::rng::Rng;
 
 /// An I/O operation that a store issues to its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DiskRequest {
+pub(crate) enum DiskRequest {
     /// Write entries, term or vote.
     Write {
         /// Size of the write.
@@ -22,14 +22,14 @@ pub enum DiskRequest {
     Read,
     /// Write and sync the body of a snapshot.
     SnapshotWrite {
-        /// Size of the body.
+        /// The size of the snapshot body.
         bytes: u64,
     },
 }
 
 /// Whether a disk request succeeds, or how it fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DiskStatus {
+pub(crate) enum DiskStatus {
     /// The request succeeds.
     Done,
     /// The request fails with a device error (EIO).
@@ -52,7 +52,7 @@ pub enum Survival {
 
 /// The simulated outcome of a disk request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskOutcome {
+pub(crate) struct DiskOutcome {
     /// The request's duration in microseconds, or `None` if it stalls until the rules change.
     pub delay_us: Option<u64>,
     pub result: DiskStatus,
@@ -80,8 +80,7 @@ pub enum Kind {
 }
 
 impl DiskRequest {
-    #[must_use]
-    pub const fn kind(self) -> Kind {
+    pub(crate) const fn kind(self) -> Kind {
         match self {
             Self::Write { .. } => Kind::Write,
             Self::Sync => Kind::Sync,
@@ -103,7 +102,7 @@ impl DiskRequest {
 pub enum When {
     /// Only the n-th request of the rule's kind, counting from 1 since the rules were set.
     Nth(u64),
-    /// Random requests, with this probability in parts per million.
+    /// Selects requests at random, with this probability in parts per million.
     PerMillion(u32),
 }
 
@@ -117,9 +116,11 @@ pub struct Failure {
 /// The probabilities that a crash loses or tears an unsynced write. All other writes survive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TornTail {
-    /// The probability of [`Survival::Lost`], in parts per million.
+    /// The probability that a crash loses an unsynced write ([`Survival::Lost`]), in parts per
+    /// million.
     pub lost_per_million: u32,
-    /// The probability of [`Survival::Torn`], in parts per million.
+    /// The probability that a crash leaves an unsynced write partly written ([`Survival::Torn`]),
+    /// in parts per million.
     pub torn_per_million: u32,
 }
 
@@ -141,7 +142,7 @@ pub struct DiskRules {
 
 /// Applies [`DiskRules`] to requests using seeded randomness.
 #[derive(Clone, Debug)]
-pub struct DiskFaults {
+pub(crate) struct DiskFaults {
     rules: DiskRules,
     requests: Rng,
     crashes: Rng,
@@ -151,11 +152,12 @@ pub struct DiskFaults {
 }
 
 impl DiskFaults {
-    /// Creates a disk without faults. Rules that are set later draw random numbers from `seed`.
-    #[must_use]
-    pub fn new(seed: u64) -> Self {
+    /// Creates a disk without faults. `seed` drives the randomness of any fault rules that are set
+    /// later.
+    pub(crate) fn new(seed: u64) -> Self {
         let root = Rng::new(seed);
-        // Use separate random streams, so that an extra request doesn't change crash outcomes.
+        // Disk requests and crashes use separate random streams, so that an extra request doesn't
+        // change crash outcomes.
         Self {
             rules: DiskRules::default(),
             requests: root.fork(1),
@@ -165,27 +167,25 @@ impl DiskFaults {
         }
     }
 
-    #[must_use]
-    pub fn rules(&self) -> &DiskRules {
+    pub(crate) fn rules(&self) -> &DiskRules {
         &self.rules
     }
 
     /// Replaces the rules and resets their counters.
-    pub fn set_rules(&mut self, rules: DiskRules) {
+    pub(crate) fn set_rules(&mut self, rules: DiskRules) {
         self.request_counts = vec![0; rules.failures.len()];
         self.written_bytes = 0;
         self.rules = rules;
     }
 
     /// Returns whether all requests are stalled until the rules change.
-    #[must_use]
-    pub fn is_stalled(&self) -> bool {
+    pub(crate) fn is_stalled(&self) -> bool {
         self.rules.stall == Some(Stall::UntilHealed)
     }
 
     /// Decides the outcome of `request`. While the disk is stalled, `delay_us` is `None` and the
     /// caller must call this again after the rules change.
-    pub fn decide(&mut self, request: DiskRequest) -> DiskOutcome {
+    pub(crate) fn decide(&mut self, request: DiskRequest) -> DiskOutcome {
         if self.is_stalled() {
             return DiskOutcome { delay_us: None, result: DiskStatus::Done, survives: Survival::Lost };
         }
@@ -242,7 +242,7 @@ impl DiskFaults {
 
     /// Decides how a crash affects each of `unsynced` writes, oldest first. All writes after a torn
     /// or lost one are lost.
-    pub fn crash(&mut self, unsynced: usize) -> Vec<Survival> {
+    pub(crate) fn crash(&mut self, unsynced: usize) -> Vec<Survival> {
         let mut outcomes = Vec::with_capacity(unsynced);
         while outcomes.len() < unsynced {
             let survival = self.survival();

@@ -30,14 +30,14 @@ struct Shared {
 
 /// A thread-safe handle to one disk's fault rules. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct FaultHandle {
+pub(crate) struct FaultHandle {
     shared: Arc<Mutex<Shared>>,
 }
 
 impl FaultHandle {
-    /// Creates a disk without faults. Rules that are set later draw random numbers from `seed`.
-    #[must_use]
-    pub fn new(seed: u64) -> Self {
+    /// Creates a disk without faults. `seed` drives the randomness of any fault rules that are set
+    /// later.
+    pub(crate) fn new(seed: u64) -> Self {
         Self { shared: Arc::new(Mutex::new(Shared { faults: DiskFaults::new(seed), abandoned: false })) }
     }
 
@@ -46,34 +46,33 @@ impl FaultHandle {
     }
 
     /// Replaces the rules. Stalled requests continue under the new rules.
-    pub fn set_rules(&self, rules: DiskRules) {
+    pub(crate) fn set_rules(&self, rules: DiskRules) {
         self.lock().faults.set_rules(rules);
     }
 
-    #[must_use]
-    pub fn rules(&self) -> DiskRules {
+    pub(crate) fn rules(&self) -> DiskRules {
         self.lock().faults.rules().clone()
     }
 
     /// Returns whether the current rules differ from `rules`.
-    #[must_use]
-    pub fn differ_from(&self, rules: &DiskRules) -> bool {
+    pub(crate) fn differ_from(&self, rules: &DiskRules) -> bool {
         self.lock().faults.rules() != rules
     }
 
     /// Removes all faults, which resumes any stalled requests.
-    pub fn heal(&self) {
+    #[cfg(test)]
+    pub(crate) fn heal(&self) {
         self.set_rules(DiskRules::default());
     }
 
     /// Makes stalled requests fail until [`Self::revive`] is called, so that the I/O thread of a
     /// stopped node can exit.
-    pub fn abandon(&self) {
+    pub(crate) fn abandon(&self) {
         self.lock().abandoned = true;
     }
 
     /// Undoes [`Self::abandon`] when the node restarts on the same disk. The rules are kept.
-    pub fn revive(&self) {
+    pub(crate) fn revive(&self) {
         self.lock().abandoned = false;
     }
 
@@ -116,7 +115,7 @@ const fn describe(request: DiskRequest) -> &'static str {
 }
 
 /// Wraps a store and injects delays and failures into its operations.
-pub struct Faulty<S> {
+pub(crate) struct Faulty<S> {
     inner: S,
     faults: FaultHandle,
     sleep: Sleep,
@@ -131,7 +130,7 @@ impl<S: std::fmt::Debug> std::fmt::Debug for Faulty<S> {
 
 impl<S: Storage> Faulty<S> {
     /// Wraps `inner`, using `sleep` to simulate delays.
-    pub fn new(inner: S, faults: FaultHandle, sleep: Sleep) -> Self {
+    pub(crate) fn new(inner: S, faults: FaultHandle, sleep: Sleep) -> Self {
         Self { inner, faults, sleep, failure: None }
     }
 
@@ -167,8 +166,7 @@ impl<S: Storage> Faulty<S> {
 }
 
 /// Returns the approximate size on disk of a batch of writes, in bytes.
-#[must_use]
-pub fn batch_size_bytes(writes: &[Persist]) -> u64 {
+pub(crate) fn batch_size_bytes(writes: &[Persist]) -> u64 {
     let write_size = |write: &Persist| {
         let pieces = write.pieces.iter().map(|piece| piece.bytes.len() as u64).sum::<u64>();
         64 + pieces + write.entries.iter().map(crate::raft::Entry::cost_bytes).sum::<u64>()
@@ -254,8 +252,9 @@ impl FaultySnapshots {
 
 impl Snapshots for FaultySnapshots {
     fn write(&self, last: LogPosition, body: Frozen) -> Result<(u64, Digest), StorageError> {
-        // Write first, since the size is only known afterwards. If a fault is then injected, the
-        // leftover file is harmless, because the store never records it as its snapshot.
+        // Fault injection needs the snapshot's size, which is only known after writing it. An
+        // injected failure therefore leaves the file behind. That is harmless, since the store
+        // never records the file as its snapshot.
         let written = self.inner.write(last, body)?;
         self.inject(DiskRequest::SnapshotWrite { bytes: written.0 })?;
         Ok(written)

@@ -72,13 +72,18 @@ pub struct Fence {
 struct StaleSlot {
     slot: usize,
     readable: bool,
-    /// Whether the file's other slot, which holds the current record, may still need a sync.
+    /// Whether the up-to-date slot may still need a sync before this stale one is overwritten.
     unsynced: bool,
 }
 
 impl Fence {
     /// Creates the file that stores the identity, term and vote of a new node.
-    pub fn create(files: &dyn Files, path: &Path, identity: &Identity, store: u128) -> Result<Self, StorageError> {
+    pub(crate) fn create(
+        files: &dyn Files,
+        path: &Path,
+        identity: &Identity,
+        store: u128,
+    ) -> Result<Self, StorageError> {
         let record = FenceRecord {
             cluster: identity.cluster,
             node: identity.node,
@@ -96,7 +101,7 @@ impl Fence {
 
     /// Opens the term and vote file without modifying it. Fails unless the file belongs to
     /// `identity`.
-    pub fn open(files: &dyn Files, path: &Path, identity: &Identity) -> Result<Self, StorageError> {
+    pub(crate) fn open(files: &dyn Files, path: &Path, identity: &Identity) -> Result<Self, StorageError> {
         let (slots, found) = Slots::open(files, path, FILE_FORMAT)?;
         let read = found.map(|slot| slot.as_ref().and_then(decode));
         let newest = read
@@ -121,16 +126,16 @@ impl Fence {
 
     /// Returns which of the file's two redundant slots was unreadable on opening, if any. Call this
     /// before the first update, which repairs the slot.
-    #[must_use]
-    pub fn unreadable_slot(&self) -> Option<usize> {
+    pub(crate) fn unreadable_slot(&self) -> Option<usize> {
         self.stale.filter(|stale| !stale.readable).map(|stale| stale.slot)
     }
 
-    /// Durably copies the current record to the file's other slot, if that slot is out of date.
-    pub fn settle(&mut self) -> Result<(), StorageError> {
+    /// Brings both of the file's slots up to date. If one is stale, overwrites it with the current
+    /// record and syncs it.
+    pub(crate) fn settle(&mut self) -> Result<(), StorageError> {
         let Some(StaleSlot { slot, unsynced, .. }) = self.stale else { return Ok(()) };
         if unsynced {
-            // Sync the slot with the current record before overwriting the other slot.
+            // The up-to-date slot must be durable before the stale one is overwritten.
             self.slots.sync()?;
         }
         self.slots.write(slot, self.sequence, &encode(&self.record, self.slots.path())?)?;
@@ -139,7 +144,7 @@ impl Fence {
         Ok(())
     }
 
-    pub fn record(&self) -> &FenceRecord {
+    pub(crate) fn record(&self) -> &FenceRecord {
         &self.record
     }
 
@@ -149,7 +154,7 @@ impl Fence {
     /// # Panics
     /// Panics if the term or epoch would decrease, or the vote would change within a term.
     /// Persisting that could violate Election Safety.
-    pub fn update(&mut self, change: impl FnOnce(&mut FenceRecord)) -> Result<(), StorageError> {
+    pub(crate) fn update(&mut self, change: impl FnOnce(&mut FenceRecord)) -> Result<(), StorageError> {
         let mut next = self.record.clone();
         change(&mut next);
         if let Some(reason) = &mut next.quarantine {

@@ -145,7 +145,8 @@ impl FileHandle for OsHandle {
 
     fn free_if_removed(&self) -> io::Result<()> {
         let metadata = self.0.metadata()?;
-        // A copy of the node's directory may still have a hard link to the file.
+        // Only truncate the file once its last link is gone. A copy of the node's directory may
+        // still share it through a hard link.
         if metadata.nlink() == 0 {
             for step in (0..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
                 self.0.set_len(step * FREE_STEP_BYTES)?;

@@ -22,7 +22,8 @@ use crate::util::durable;
 
 /// The temporary subdirectory in which a new store is built. A crash may leave it behind.
 pub(super) const STAGING_DIR: &str = "founding.tmp";
-/// The temporary subdirectory for the copy of a surviving node. A crash may leave it behind.
+/// The temporary subdirectory for a copy of the surviving node's store, when recovering a cluster
+/// from that node. A crash may leave it behind.
 const COPY_DIR: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
 const PARTS: [&str; 5] = ["snap", "db", "mark", ORIGIN_FILE, "fence"];
@@ -32,7 +33,7 @@ const ORIGIN_FILE: &str = "origin";
 const BATCH_BYTES: u64 = 4 << 20;
 
 /// The state that a new node directory is created with.
-pub struct InitialState {
+pub(crate) struct InitialState {
     /// Identifies where the state came from, so that rerunning a restore or recovery can recognize
     /// a directory that it already created.
     pub origin: String,
@@ -47,8 +48,7 @@ pub struct InitialState {
 
 /// Returns whether a node can be created at `path`: the directory must be missing, empty, or
 /// contain only leftovers from an interrupted attempt.
-#[must_use]
-pub fn is_unused(path: &Path) -> bool {
+pub(crate) fn is_unused(path: &Path) -> bool {
     // The term and vote file (`fence`) is moved into place last. If it is still in the staging
     // directory, the move was interrupted, and the files that were already moved are leftovers too.
     let was_moving = path.join(STAGING_DIR).join("fence").exists();
@@ -61,16 +61,16 @@ pub fn is_unused(path: &Path) -> bool {
 }
 
 /// Returns whether the node at `path` was created from `origin` and has never been started.
-#[must_use]
-pub fn is_created_from(path: &Path, origin: &str) -> bool {
-    // Creating the node opens the store once, so its epoch is 1.
+pub(crate) fn is_created_from(path: &Path, origin: &str) -> bool {
+    // The epoch counts how often the store was opened. Creating the node opens it once, so a node
+    // that has never started has epoch 1.
     let is_unstarted = fence::peek(&OsFiles, &path.join("fence")).is_some_and(|record| record.epoch == Epoch(1));
     is_unstarted && fs::read_to_string(path.join(ORIGIN_FILE)).is_ok_and(|found| found == origin)
 }
 
 /// Creates a node directory that contains `initial`. Fails if `path` already holds data (see
 /// [`is_unused`]).
-pub fn create_node_dir(
+pub(crate) fn create_node_dir(
     path: &Path,
     identity: &Identity,
     initial: InitialState,
@@ -105,7 +105,7 @@ pub fn create_node_dir(
 
 /// A temporary copy of a stopped node's directory. Dropping it deletes the copy and unlocks the
 /// original.
-pub struct NodeDirCopy {
+pub(crate) struct NodeDirCopy {
     path: PathBuf,
     /// Whether the copy's parent directory was created just for the copy.
     created_parent: bool,
@@ -115,7 +115,7 @@ pub struct NodeDirCopy {
 impl NodeDirCopy {
     /// Copies the store in `from` to a subdirectory of `to`. `to` must not hold any data (see
     /// [`is_unused`]).
-    pub fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn new(from: &Path, to: &Path) -> Result<Self, StorageError> {
         let source = NodeDir::new(from);
         let lock = source.lock()?;
         let path = to.join(COPY_DIR);
@@ -131,8 +131,7 @@ impl NodeDirCopy {
         Ok(copy)
     }
 
-    #[must_use]
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 }
@@ -143,7 +142,8 @@ impl Drop for NodeDirCopy {
             tracing::warn!(%error, path = %self.path.display(), "cannot remove a temporary copy");
         }
         if self.created_parent {
-            // This fails harmlessly if a node has since been created in the directory.
+            // `remove_dir` only removes an empty directory. If a node has since been created there,
+            // the call fails harmlessly.
             let _ = fs::remove_dir(durable::parent(&self.path));
         }
     }

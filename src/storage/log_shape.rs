@@ -148,8 +148,8 @@ fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &Persist
         if last.index < shape.base.position.index {
             return Err(format!("snapshot {last} lies below the log, which starts at {}", shape.first()));
         }
-        // Installing the snapshot replaces the log, which counts as a truncation. Treat the old
-        // entries before the snapshot's last index as kept, and all later entries as removed.
+        // Installing the snapshot replaces the log, which counts as a truncation at the snapshot's
+        // last index. Earlier entries count as kept, since the snapshot covers them.
         let shared = last.index.previous().min(shape.last_index());
         let (position, chain) = shape.at(shared).unwrap_or_default();
         if position.index < shape.last_index() {
@@ -171,8 +171,8 @@ fn record_snapshot(shape: &mut LogShape, plan: &mut Plan<'_>, snapshot: &Persist
 
 fn compact(shape: &mut LogShape, plan: &mut Plan<'_>, to: Base) -> Result<(), String> {
     let index = to.position.index;
-    // Compacting to an index at or before the log's base is allowed, since an installed snapshot
-    // has already removed those entries.
+    // An installed snapshot may already have removed the entries. Compacting to an index at or
+    // before the log's base is therefore allowed, and does nothing.
     if index > shape.base.position.index && shape.at(index) != Some((to.position, to.chain)) {
         return Err(format!("compaction to {} does not fit the log, which ends at {}", to.position, shape.last()));
     }

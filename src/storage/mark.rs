@@ -30,16 +30,16 @@ use crate::raft::{Digest, LogPosition};
 use crate::util::codec;
 use crate::util::mutants::mutant;
 
-/// The format of the `mark` file. Format 1 contained only the [`MarkRecord`].
+/// The format of the `mark` file. Version 1 contained only the [`MarkRecord`].
 const FILE_FORMAT: FileFormat = FileFormat { magic: *b"RAFTMRK1", format: 2 };
 
-/// How long the record of the last acknowledged position may stay unsynced, measured from the
-/// previous sync.
-pub const SYNC_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between syncs of the `mark` file, which records the last acknowledged position. A
+/// change may stay unsynced until this long after the previous sync.
+pub(crate) const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The last acknowledged log position of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MarkRecord {
+pub(crate) struct MarkRecord {
     /// The ID of the store that this record belongs to.
     pub store: u128,
     /// The position of the last acknowledged entry.
@@ -56,7 +56,7 @@ struct SlotData {
     /// The OS boot ID at the time of writing.
     boot: Option<u128>,
     /// Whether `record` is certain to cover every acknowledged entry, even after a power failure.
-    /// While this is set, the node syncs a newer record before it acknowledges more entries.
+    /// To keep this true, the node must sync a newer record before it acknowledges more entries.
     exact: bool,
 }
 
@@ -81,7 +81,12 @@ pub struct Mark {
 impl Mark {
     /// Creates the file with `record` as the last acknowledged position. The position is flagged as
     /// possibly outdated, since the new file may be replacing a lost one.
-    pub fn create(files: &dyn Files, path: &Path, record: MarkRecord, now: Instant) -> Result<Self, StorageError> {
+    pub(crate) fn create(
+        files: &dyn Files,
+        path: &Path,
+        record: MarkRecord,
+        now: Instant,
+    ) -> Result<Self, StorageError> {
         let boot = files.boot_id();
         let data = SlotData { record, boot: None, exact: false };
         let slots = Slots::create(files, path, FILE_FORMAT, 1, &encode(&data, path)?)?;
@@ -99,7 +104,7 @@ impl Mark {
 
     /// Opens the file, or returns `None` if both of its redundant slots are unreadable. A single
     /// corrupt slot is left for the next write to repair.
-    pub fn open(files: &dyn Files, path: &Path, now: Instant) -> Result<Option<Self>, StorageError> {
+    pub(crate) fn open(files: &dyn Files, path: &Path, now: Instant) -> Result<Option<Self>, StorageError> {
         let (slots, found) = Slots::open(files, path, FILE_FORMAT)?;
         let read = found.map(|slot| slot.as_ref().and_then(decode));
         let has_unreadable_slot = read.iter().any(Option::is_none);
@@ -127,22 +132,21 @@ impl Mark {
         }))
     }
 
-    pub fn record(&self) -> MarkRecord {
+    pub(crate) fn record(&self) -> MarkRecord {
         self.data.record
     }
 
     /// Returns whether the recorded position is guaranteed to cover every acknowledged entry.
     /// `was_closed` means that the node's last shutdown synced this file, with no quarantine in
     /// effect.
-    #[must_use]
-    pub fn is_exact(&self, was_closed: bool) -> bool {
+    pub(crate) fn is_exact(&self, was_closed: bool) -> bool {
         let is_same_boot = mutant!("trust_mark_after_reboot", self.boot.is_some() && self.data.boot == self.boot, true);
         !self.has_unreadable_slot && (self.data.exact || was_closed || is_same_boot)
     }
 
     /// Advances the recorded end of the log to `last`, which must be durable. Call this before
     /// acknowledging `last`.
-    pub fn advance(&mut self, last: LogPosition, chain: Digest) -> Result<(), StorageError> {
+    pub(crate) fn advance(&mut self, last: LogPosition, chain: Digest) -> Result<(), StorageError> {
         let data = self.slot_data(MarkRecord { last, chain, ..self.record() }, false);
         if self.data != data {
             self.slots.write(self.writable_slot, self.sequence + 1, &encode(&data, self.slots.path())?)?;
@@ -154,20 +158,20 @@ impl Mark {
     }
 
     /// Returns whether the file has unsynced changes and [`SYNC_INTERVAL`] has elapsed.
-    #[must_use]
-    pub fn is_due(&self, now: Instant) -> bool {
+    pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.unsynced && now.saturating_duration_since(self.synced_at) >= SYNC_INTERVAL
     }
 
     /// Durably moves the recorded end of the log back to `last`, in both slots. Call this before
     /// truncating the log.
-    pub fn lower(&mut self, last: LogPosition, chain: Digest, now: Instant) -> Result<(), StorageError> {
+    pub(crate) fn lower(&mut self, last: LogPosition, chain: Digest, now: Instant) -> Result<(), StorageError> {
         self.set(MarkRecord { last, chain, ..self.record() }, false, now)
     }
 
-    /// Durably replaces the record in both slots. By setting `exact`, the caller promises to
-    /// acknowledge no entry past `record` until the next call, even after a power failure.
-    pub fn set(&mut self, record: MarkRecord, exact: bool, now: Instant) -> Result<(), StorageError> {
+    /// Durably replaces the record in both slots. Setting `exact` is a promise not to acknowledge
+    /// any entry past `record` until the next call. The promise must hold even after a power
+    /// failure.
+    pub(crate) fn set(&mut self, record: MarkRecord, exact: bool, now: Instant) -> Result<(), StorageError> {
         let data = self.slot_data(record, exact);
         let payload = encode(&data, self.slots.path())?;
         self.slots.write_both(self.writable_slot, self.sequence + 1, &payload)?;
@@ -179,9 +183,9 @@ impl Mark {
         Ok(())
     }
 
-    /// Durably records that the node may have acknowledged entries beyond the stored position. Used
-    /// when the store turns out to be an outdated copy.
-    pub fn set_inexact(&mut self) -> Result<(), StorageError> {
+    /// Durably records that the node may have acknowledged entries beyond the position in this
+    /// file. Used when the node's directory turns out to be an outdated copy.
+    pub(crate) fn set_inexact(&mut self) -> Result<(), StorageError> {
         let data = SlotData { boot: None, exact: false, ..self.data };
         self.slots.write_both(self.writable_slot, self.sequence + 1, &encode(&data, self.slots.path())?)?;
         self.sequence += 1;
@@ -191,11 +195,11 @@ impl Mark {
     }
 
     /// Syncs the file if it has unsynced changes.
-    pub fn sync_if_dirty(&mut self, now: Instant) -> Result<(), StorageError> {
+    pub(crate) fn sync_if_dirty(&mut self, now: Instant) -> Result<(), StorageError> {
         if self.unsynced { self.sync(now) } else { Ok(()) }
     }
 
-    pub fn sync(&mut self, now: Instant) -> Result<(), StorageError> {
+    pub(crate) fn sync(&mut self, now: Instant) -> Result<(), StorageError> {
         if let Err(error) = self.slots.sync() {
             self.invalidate_boot_id();
             return Err(error);

@@ -313,7 +313,8 @@ impl MemoryStorage {
                 state.append_piece(piece)?;
             }
             let Some(meta) = write.snapshot.as_ref().map(|snapshot| &snapshot.meta) else { continue };
-            // The node may have taken its own snapshot at this entry while receiving the leader's.
+            // The node may have taken its own snapshot at this entry while it was receiving one
+            // from the leader. If the local body matches `meta`, keep it.
             let is_local = state.bodies.get(&meta.last).is_some_and(|body| is_body_of(meta, body));
             if let Some((last, body)) = state.incoming.take_if(|(last, _)| *last == meta.last)
                 && !is_local

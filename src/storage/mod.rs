@@ -103,8 +103,8 @@ pub trait Storage: Send {
         Ok(())
     }
 
-    /// Syncs any data whose sync was postponed until the next write. This is called when no writes
-    /// are pending.
+    /// Called when no writes are pending. Syncs any data that would otherwise stay unsynced until
+    /// the next write.
     fn idle(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
@@ -116,8 +116,8 @@ pub trait Storage: Send {
         Ok(())
     }
 
-    /// Records that the log is committed up to the given entry, which is already durable. This
-    /// record need not survive a crash.
+    /// Records that the log is committed up to the given entry. The entry itself is already
+    /// durable, but the fact that it is committed need not survive a crash.
     #[doc(hidden)]
     fn note_committed(&mut self, _entry: Base) -> Result<(), StorageError> {
         Ok(())
@@ -222,7 +222,7 @@ pub enum StorageError {
     /// A file operation failed.
     #[error("{doing} {path}: {source}")]
     Io {
-        /// The operation, as in "reading".
+        /// The operation that failed, such as "reading".
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
@@ -233,7 +233,7 @@ pub enum StorageError {
     /// The log's database failed.
     #[error("{doing}: {why}")]
     Database {
-        /// The operation, as in "writing the log".
+        /// The operation that failed, such as "writing the log".
         doing: &'static str,
         /// The database's error.
         why: String,
@@ -246,7 +246,7 @@ pub enum StorageError {
     NoSpace {
         /// The node's directory.
         path: PathBuf,
-        /// Free bytes on its file system.
+        /// The number of free bytes on the directory's file system.
         free_bytes: u64,
         /// Bytes that must be free.
         needed_bytes: u64,
@@ -270,9 +270,9 @@ pub enum StorageError {
     WrongIdentity {
         /// The file.
         path: PathBuf,
-        /// The actual owner.
+        /// The cluster, node or store that the file belongs to.
         found: String,
-        /// The expected owner.
+        /// The cluster, node or store that the file should belong to.
         wanted: String,
     },
     /// The stored membership differs from the configured one, which could allow two leaders.
@@ -307,15 +307,15 @@ pub enum StorageError {
     NewerFormat {
         /// The file.
         path: PathBuf,
-        /// The format of the file.
+        /// The file's format version.
         found: u32,
-        /// The newest format that this release reads.
+        /// The newest format version that this release can read.
         supported: u32,
     },
     /// The store contains unsupported data written by a newer version.
     #[error("{path} was written by a newer version of raft-tui ({why}); use that version")]
     NewerData {
-        /// The database.
+        /// The path of the database.
         path: PathBuf,
         /// A description of the unsupported data.
         why: String,

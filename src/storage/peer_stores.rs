@@ -32,32 +32,32 @@ use crate::util::sync::lock;
 use crate::util::{codec, random};
 
 /// The name of the file within a node's directory.
-pub const FILE_NAME: &str = "peers";
+pub(crate) const FILE_NAME: &str = "peers";
 
 /// The name of a file with one node ID per line. The listed peers have refused to accept this
 /// node's store.
 const REFUSED_FILE_NAME: &str = "refused-by";
 
 const MAGIC: [u8; 8] = *b"RAFTPEE1";
-/// The format that this release writes, and the newest it reads. Format 1 did not record
-/// incarnations (process runs).
+/// The version of the `peers` file that this release writes, and the newest it can read. Version 1
+/// did not record incarnations (process runs).
 const FORMAT: u32 = 2;
 const HEADER_BYTES: usize = 8 + 4 + 4;
 const CHECKSUM_BYTES: usize = 16;
 /// The maximum number of bytes to read, which is ample for any cluster size.
 const FILE_BYTES_MAX: usize = 1 << 20;
 /// How many of its own past incarnations (process runs) a node remembers.
-pub const INCARNATIONS_MAX: usize = 32;
+const INCARNATIONS_MAX: usize = 32;
 
 /// The recorded identity of a peer's store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerStore {
+pub(crate) struct PeerStore {
     /// The store ID.
     pub store: u128,
     /// The peer's control address, which consoles connect to.
     pub control: String,
-    /// The latest process run of the peer that this node has seen, or `None` if an earlier release
-    /// wrote this record.
+    /// The peer's latest process run, as far as this node knows. `None` if an earlier release wrote
+    /// this record.
     pub incarnation: Option<Incarnation>,
 }
 
@@ -69,7 +69,7 @@ struct Record {
     peers: BTreeMap<NodeId, PeerStore>,
 }
 
-/// A [`PeerStore`] as encoded in format 1.
+/// A [`PeerStore`] as encoded in version 1 of the `peers` file.
 #[derive(Deserialize)]
 struct StoreWithoutIncarnation {
     store: u128,
@@ -78,7 +78,7 @@ struct StoreWithoutIncarnation {
 
 /// The `peers` file and an in-memory copy of its contents.
 #[derive(Debug)]
-pub struct PeerStores {
+pub(crate) struct PeerStores {
     files: Box<dyn Files>,
     path: PathBuf,
     record: Mutex<Record>,
@@ -86,12 +86,12 @@ pub struct PeerStores {
 
 impl PeerStores {
     /// Reads the `peers` file in `dir`. A missing file means that no peer is known yet.
-    pub fn open(dir: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open(dir: &Path) -> Result<Self, StorageError> {
         Self::open_with(Box::new(OsFiles), dir)
     }
 
     /// Like [`Self::open`], but with a custom file system.
-    pub fn open_with(files: Box<dyn Files>, dir: &Path) -> Result<Self, StorageError> {
+    pub(crate) fn open_with(files: Box<dyn Files>, dir: &Path) -> Result<Self, StorageError> {
         let path = dir.join(FILE_NAME);
         let record = match files.open(&path) {
             Ok(handle) => {
@@ -112,7 +112,7 @@ impl PeerStores {
 
     /// Durably records `seen` as the store of `node`, unless a different store is already recorded.
     /// Returns the ID of the recorded store.
-    pub fn remember(&self, node: NodeId, seen: &PeerStore) -> Result<u128, StorageError> {
+    pub(crate) fn remember(&self, node: NodeId, seen: &PeerStore) -> Result<u128, StorageError> {
         let mut record = lock(&self.record);
         let mut new = seen.clone();
         if let Some(known) = record.peers.get(&node) {
@@ -136,7 +136,7 @@ impl PeerStores {
 
     /// Durably records that this node has started a new process run. Call this before connecting to
     /// peers.
-    pub fn record_incarnation(&self, epoch: Epoch) -> Result<(), StorageError> {
+    pub(crate) fn record_incarnation(&self, epoch: Epoch) -> Result<(), StorageError> {
         let mut record = lock(&self.record);
         let mut next = record.clone();
         next.incarnations.push(Incarnation { epoch, boot: random::id() });
@@ -148,32 +148,33 @@ impl PeerStores {
     }
 
     /// Returns this node's recent process runs, oldest first.
-    pub fn incarnations(&self) -> Vec<Incarnation> {
+    pub(crate) fn incarnations(&self) -> Vec<Incarnation> {
         lock(&self.record).incarnations.clone()
     }
 
     /// Returns the recorded store of `node`, if any.
-    pub fn get(&self, node: NodeId) -> Option<PeerStore> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<PeerStore> {
         lock(&self.record).peers.get(&node).cloned()
     }
 
     /// Returns all recorded stores, ordered by node ID.
-    pub fn list(&self) -> Vec<(NodeId, PeerStore)> {
+    pub(crate) fn list(&self) -> Vec<(NodeId, PeerStore)> {
         let record = lock(&self.record);
         record.peers.iter().map(|(node, known)| (*node, known.clone())).collect()
     }
 
-    /// Returns the peers that are recorded as rejecting this node's store.
-    pub fn refused_by(&self) -> BTreeSet<NodeId> {
+    /// Returns the peers that have refused this node because of its store, as recorded on disk.
+    pub(crate) fn refused_by(&self) -> BTreeSet<NodeId> {
         let mut bytes = vec![0; 4 << 10];
         let file = self.files.open(&self.path.with_file_name(REFUSED_FILE_NAME));
-        // Ignore read errors, since the peers will repeat their rejections on the next connection.
+        // Ignore read errors. A peer that has refused this node will do so again on the next
+        // connection.
         let length = file.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0);
         String::from_utf8_lossy(&bytes[..length]).lines().filter_map(|id| id.parse().ok().map(NodeId)).collect()
     }
 
     /// Durably records the peers that reject this node's store.
-    pub fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
+    pub(crate) fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
         let lines: Vec<_> = peers.iter().map(|peer| format!("{}\n", peer.0)).collect();
         write_atomic(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
             .map(drop)

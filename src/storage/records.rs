@@ -16,18 +16,21 @@ use crate::raft::{
 };
 use crate::util::codec;
 
-/// The default record version. The constants below define the exceptions.
+/// The format version of most database records. The constants below cover the records that use
+/// another version.
 const VERSION: u8 = 1;
-/// The version of a log segment. Records of [`VERSION`] hold a single entry and are still read.
+/// The record version of a log segment, which holds several entries. Older log records have version
+/// [`VERSION`] and hold a single entry. They can still be read.
 const VERSION_OF_SEGMENTS: u8 = 2;
-/// The record version of a snapshot taken after a membership change. Releases without membership
-/// changes reject this version, so they cannot open the snapshot.
+/// The record version of a snapshot taken after a membership change. Older releases that don't
+/// support membership changes reject this version, which stops them from opening the snapshot.
 const VERSION_OF_CHANGED_MEMBERS: u8 = 2;
-/// The record version of a snapshot whose configuration specifies a log format version.
+/// The record version used for a snapshot if its cluster configuration sets the format of log
+/// entries.
 const VERSION_OF_LOG_VERSION: u8 = 3;
 
-/// The entry kind of a configuration that specifies a log format version. A separate kind makes
-/// older releases reject the entry instead of skipping it.
+/// The entry kind for configuration entries that set the log's format version. They have their own
+/// kind so that older releases reject them instead of skipping them.
 const VERSIONED_CONFIGURATION: u8 = 4;
 
 /// Why a record cannot be used.
@@ -37,7 +40,7 @@ pub(super) enum Unreadable {
     Damaged(String),
     /// A newer release wrote the record.
     Newer(String),
-    /// Reading failed with no sign that the record is corrupt.
+    /// The read failed, but nothing suggests that the record itself is corrupt.
     Failed(String),
 }
 
@@ -61,7 +64,7 @@ impl Unreadable {
 /// Where the log in the database starts and ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Bounds {
-    /// The position and hash just before the first entry.
+    /// The position and hash of the entry that precedes the log's first entry.
     pub(super) base: Base,
     /// The position of the last entry, or of `base` if the log is empty.
     pub(super) last: LogPosition,
@@ -121,7 +124,7 @@ fn encode_versioned<T: Serialize>(version: u8, record: &T) -> Result<Vec<u8>, St
     Ok(bytes)
 }
 
-/// Decodes a record after checking version and checksum.
+/// Decodes a record after checking its format version and checksum.
 pub(super) fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
     decode_versioned(VERSION, bytes)
 }
@@ -338,8 +341,8 @@ mod tests {
         }
     }
 
-    /// An older release must stop at unknown data instead of treating it as corrupt and repairing
-    /// it.
+    /// An older release must refuse a record from a newer one. It must not treat the record as
+    /// corrupt and try to repair it.
     #[test]
     fn newer_record_version_is_not_reported_as_corrupt() {
         let mut encoded = encode_record(&HardState::default()).unwrap();

@@ -1,5 +1,6 @@
-//! Wraps a custom store to persist the latest committed entry and any quarantine. Both are kept in
-//! files in the server's data directory.
+//! A wrapper for user-provided stores. It records the position of the latest committed entry, and
+//! whether the node is quarantined after losing data. Both are kept in files in the server's data
+//! directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,8 +24,8 @@ pub(crate) struct WithSideRecords<S> {
 impl<S: Storage> WithSideRecords<S> {
     pub(crate) fn open(store: S, data_dir: &Path) -> Result<Self, StorageError> {
         let mut commit = CommitBound::open(&OsFiles, &data_dir.join("commit"))?;
-        // Earlier releases kept the latest committed entry in the wrapped store itself, if that was
-        // a built-in store. Copy the value, so that an upgrade does not lose it.
+        // When wrapping a built-in store, earlier releases let that store record the latest
+        // committed entry. Copy its record, so that an upgrade does not lose it.
         commit.raise(store.committed().unwrap_or_default())?;
         Ok(Self { store, commit, quarantine: data_dir.join("quarantine") })
     }
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn store_rolled_back_behind_recorded_commit_is_quarantined() {
+    fn store_missing_entry_recorded_as_committed_is_quarantined() {
         let disk = MemoryDisk::new();
         let directory = tempfile::tempdir().unwrap();
         let mut log = Log::default();

@@ -24,7 +24,7 @@ const CHECKSUM_BYTES: usize = 16;
 pub(super) struct FileFormat {
     /// The first bytes of each slot, which distinguish the file types.
     pub(super) magic: [u8; 8],
-    /// The format that this program writes, and the newest that it reads.
+    /// The format version that this program writes, and the newest that it can read.
     pub(super) format: u32,
 }
 
@@ -111,7 +111,8 @@ fn encode(file_format: FileFormat, sequence: u64, payload: &[u8]) -> Vec<u8> {
     assert!(payload.len() <= SLOT_BYTES - HEADER_BYTES - CHECKSUM_BYTES, "{} bytes do not fit a slot", payload.len());
     let mut page = Vec::with_capacity(SLOT_BYTES);
     page.extend_from_slice(&file_format.magic);
-    // Write the format, and then the minimum format that a reader must support.
+    // Write the format version twice: as the file's own version, and as the oldest version that can
+    // read it.
     page.extend_from_slice(&file_format.format.to_le_bytes());
     page.extend_from_slice(&file_format.format.to_le_bytes());
     page.extend_from_slice(&sequence.to_le_bytes());

@@ -20,8 +20,8 @@ use crate::util::sync::lock;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// The maximum amount of snapshot data written between syncs. Log syncs on the same disk have to
-/// wait for this data.
+/// The maximum number of snapshot bytes to write between syncs. A log sync on the same disk must
+/// wait for any unsynced snapshot data, so this bounds that wait.
 const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
 /// A process-wide counter that makes temporary file names unique.
@@ -29,7 +29,7 @@ static NEXT_TEMP_ID: AtomicU64 = AtomicU64::new(0);
 
 /// The snapshot files in one directory.
 #[derive(Debug)]
-pub struct SnapshotFiles {
+pub(crate) struct SnapshotFiles {
     files: Arc<dyn Files>,
     dir: PathBuf,
     /// The most recently read file, kept open for reading the next chunk.
@@ -53,12 +53,12 @@ struct Incoming {
 
 impl SnapshotFiles {
     /// Manages the snapshot files in `dir`, which must exist.
-    pub fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
+    pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
         Self { files, dir, last_read: Mutex::new(None), incoming: Mutex::new(None), verified: Mutex::new(None) }
     }
 
     /// Returns the path of the snapshot that ends at `last`.
-    pub fn path(&self, last: LogPosition) -> PathBuf {
+    pub(crate) fn path(&self, last: LogPosition) -> PathBuf {
         self.dir.join(format!("{:020}-{:020}.snap", last.term.0, last.index.0))
     }
 
@@ -105,7 +105,8 @@ impl SnapshotFiles {
         let Incoming { temporary, size_bytes, hash, .. } = file;
         if (*size_bytes, hash.digest()) != (meta.size_bytes, meta.checksum) {
             self.files.remove(temporary).context("removing", temporary)?;
-            // The node may have taken its own snapshot at this entry while receiving the leader's.
+            // The received body doesn't match `meta`. That's fine if a matching one is already on
+            // disk: the node may have taken its own snapshot at the same entry in the meantime.
             if self.verify(meta).is_ok() {
                 return Ok(());
             }
@@ -119,8 +120,8 @@ impl SnapshotFiles {
         rename_durably(self.files.as_ref(), temporary, &self.path(meta.last))
     }
 
-    /// Returns a unique temporary path. A thread left over from before an in-process restart may
-    /// still be writing the same snapshot.
+    /// Returns a temporary path for a snapshot. The path must be unique: if the node restarted
+    /// within this process, a thread from its previous run may still be writing the same snapshot.
     fn temporary(&self, last: LogPosition) -> PathBuf {
         self.path(last).with_extension(format!("{}.tmp", NEXT_TEMP_ID.fetch_add(1, Ordering::Relaxed)))
     }
@@ -190,7 +191,8 @@ impl SnapshotFiles {
         if new.size_bytes < UNSYNCED_BYTES_MAX {
             return self.remove_others(Some(new.last), false);
         }
-        // Keep the files open across the unlink, or their space would be freed all at once.
+        // Open the files before deleting them, so that their space can be freed gradually. Freeing
+        // it all at once would block syncs on the same disk.
         let names = self.files.list(&self.dir).context("listing", &self.dir)?;
         let older = names.iter().filter(|name| position_of(name).is_some_and(|last| last < new.last));
         let open: Vec<_> = older.filter_map(|name| self.files.open(&self.dir.join(name)).ok()).collect();

@@ -1,9 +1,14 @@
 //! Verifies that a log read from disk contains every acknowledged entry (paper Figure 2: persistent
 //! state). No I/O.
 //!
-//! Three sources are compared: the bounds that are written with every batch, the hash chain in the
-//! entries, and the `mark` file outside the database. If they disagree, the log is quarantined and
-//! only its longest valid prefix is used. An entry that fails verification is never used.
+//! Three sources are compared:
+//!
+//! - The log's start and end positions, which are written with every batch.
+//! - The hash chain in the entries.
+//! - The last acknowledged position, which the `mark` file keeps outside the database.
+//!
+//! If they disagree, the log is quarantined and only its longest valid prefix is used. An entry
+//! that fails verification is never used.
 
 use super::log_shape::LogShape;
 use crate::raft::{Base, Digest, Entry, LogPosition, SnapshotMeta};
@@ -12,11 +17,12 @@ use crate::util::mutants::mutant;
 /// An unverified log, as read from disk.
 #[derive(Debug)]
 pub(super) struct StoredLog {
-    /// The position and hash just before the first entry.
+    /// The position and hash of the entry that precedes the log's first entry.
     pub(super) base: Base,
-    /// The position of the last entry, according to the stored bounds.
+    /// The position of the last entry, according to the stored record of where the log starts and
+    /// ends.
     pub(super) last: LogPosition,
-    /// The hash of the log up to `last`, according to the stored bounds.
+    /// The hash of the log up to `last`, as it was stored alongside `last`.
     pub(super) chain: Digest,
     /// The entries, up to the first that could not be read.
     pub(super) entries: Vec<Entry>,
@@ -61,8 +67,8 @@ pub(super) fn verify_log(stored: StoredLog) -> VerifiedLog {
             problems.push(format!("the log ends at {}, it was promised up to {mark}", shape.last()));
         }
         Some((mark, chain)) => {
-            // If the last acknowledged entry was compacted, its hash can't be compared. The log
-            // then extends past that entry anyway.
+            // Skip the comparison if the last acknowledged entry was compacted, since its hash is
+            // gone. In that case the log is known to extend past the entry.
             if shape.at(mark.index).is_some_and(|actual| actual != (mark, chain)) {
                 problems.push(format!("the log differs from what was promised at {mark}"));
             }
@@ -75,7 +81,7 @@ pub(super) fn verify_log(stored: StoredLog) -> VerifiedLog {
             problems.push(format!("the log differs from the snapshot at {}", snapshot.last));
         }
         if actual != Some((snapshot.last, snapshot.chain)) {
-            // Discard a log that doesn't connect to the snapshot or contradicts it.
+            // Discard the log if it contradicts the snapshot, or if there is a gap between the two.
             if shape.base().position.index > snapshot.last.index {
                 problems.push(format!(
                     "entries between snapshot {} and {}, where the log starts, are missing",
@@ -150,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn log_shorter_than_its_stored_bounds_is_quarantined() {
+    fn log_ending_before_its_recorded_last_index_is_quarantined() {
         let log = log(9);
         let verified = verify_log(stored(&log[..6], &log[8], 4));
         assert_eq!(verified.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));

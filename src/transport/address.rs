@@ -7,26 +7,27 @@ use crate::util::text::sanitize_str;
 
 /// What an address is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// Listening: port 0 picks a free port, and a wildcard means all interfaces.
+pub(crate) enum Purpose {
+    /// The address will be listened on. Port 0 picks a free port, and a wildcard host means all
+    /// interfaces.
     Listen,
-    /// Connecting from this machine: the port must not be 0.
+    /// This machine will connect to the address, so its port must not be 0.
     Connect,
-    /// Connecting from other machines: neither port 0 nor a wildcard host is allowed.
+    /// Other machines will connect to the address, so it must not have port 0 or a wildcard host.
     Advertise,
 }
 
 /// The error for a string that is not a valid `HOST:PORT` address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{}` is not an address: {problem}write HOST:PORT, as in 10.0.0.1:7001", sanitize_str(.text))]
-pub struct AddressError {
+pub(crate) struct AddressError {
     text: String,
     problem: &'static str,
 }
 
 /// Checks that `text` is a host name, an IPv4 address or an IPv6 address, followed by a colon and a
 /// port.
-pub fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
+pub(crate) fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
     let invalid = |problem| Err(AddressError { text: text.to_owned(), problem });
     if text.contains("://") {
         return invalid("URLs are not accepted; ");
@@ -43,22 +44,19 @@ pub fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
     Ok(())
 }
 
-/// The host of an address, with its brackets if it has any.
-#[must_use]
-pub fn host(address: &str) -> &str {
+/// Returns the host part of `HOST:PORT`. An IPv6 host keeps its brackets.
+pub(crate) fn host(address: &str) -> &str {
     split(address).map_or(address, |(host, _)| host)
 }
 
 /// Whether only this machine can reach the address.
-#[must_use]
-pub fn is_loopback(address: &str) -> bool {
+pub(crate) fn is_loopback(address: &str) -> bool {
     let host = host(address);
     host.eq_ignore_ascii_case("localhost") || ip(host).is_some_and(|ip| ip.to_canonical().is_loopback())
 }
 
 /// Whether two addresses are the same, without resolving names.
-#[must_use]
-pub fn is_same(one: &str, other: &str) -> bool {
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
     let canonical = |address| {
         let (host, port) = split(address)?;
         let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };
@@ -94,7 +92,7 @@ mod tests {
     use super::{Purpose, check, is_loopback, is_same};
 
     #[test]
-    fn address_check_allows_port_zero_and_wildcards_only_where_usable() {
+    fn port_zero_and_wildcard_validity_depends_on_address_purpose() {
         let accepted =
             |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|purpose| check(text, purpose).is_ok());
         for text in ["10.0.0.1:7001", "node-1.example_a.org.:1", "[::1]:7001", "[fe80::1%2]:65535"] {

@@ -32,7 +32,7 @@ pub struct HandshakeLimits {
 
 /// The handshakes in progress on one listener.
 #[derive(Debug)]
-pub struct PendingHandshakes {
+pub(crate) struct PendingHandshakes {
     limits: HandshakeLimits,
     /// The handshakes in progress, oldest first.
     pending: Mutex<Vec<PendingHandshake>>,
@@ -50,14 +50,12 @@ struct PendingHandshake {
 }
 
 impl PendingHandshakes {
-    #[must_use]
-    pub const fn new(limits: HandshakeLimits) -> Self {
+    pub(crate) const fn new(limits: HandshakeLimits) -> Self {
         Self { limits, pending: Mutex::new(Vec::new()), next_id: AtomicU64::new(0), evicted: AtomicU64::new(0) }
     }
 
     /// Admits a connection from `from`, evicting an older handshake if a limit is reached.
-    #[must_use]
-    pub fn admit(self: &Arc<Self>, from: IpAddr) -> Handshake {
+    pub(crate) fn admit(self: &Arc<Self>, from: IpAddr) -> Handshake {
         let id = self.next_id.fetch_add(1, Relaxed);
         let evict = CancellationToken::new();
         let mut pending = lock(&self.pending);
@@ -81,21 +79,19 @@ impl PendingHandshakes {
     }
 
     /// Returns the number of handshakes in progress.
-    #[must_use]
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         lock(&self.pending).len()
     }
 
     /// Returns the total number of handshakes that were evicted.
-    #[must_use]
-    pub fn evicted(&self) -> u64 {
+    pub(crate) fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
     }
 }
 
 /// A handshake in progress. It counts against the limits until it finishes or is dropped.
 #[derive(Debug)]
-pub struct Handshake {
+pub(crate) struct Handshake {
     registry: Arc<PendingHandshakes>,
     id: u64,
     evicted: CancellationToken,
@@ -103,7 +99,7 @@ pub struct Handshake {
 
 /// Why a handshake was aborted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HandshakeAborted {
+pub(crate) enum HandshakeAborted {
     /// The handshake took longer than [`HandshakeLimits::duration`].
     TimedOut,
     /// The handshake was evicted by a newer connection.
@@ -112,14 +108,14 @@ pub enum HandshakeAborted {
 
 impl Handshake {
     /// Records that the client sent a valid message, so that silent clients are evicted first.
-    pub fn mark_valid(&self) {
+    pub(crate) fn mark_valid(&self) {
         if let Some(entry) = lock(&self.registry.pending).iter_mut().find(|entry| entry.id == self.id) {
             entry.is_valid = true;
         }
     }
 
     /// Runs the handshake's `steps` until they finish, time out or are evicted.
-    pub async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, HandshakeAborted> {
+    pub(crate) async fn run<T>(&self, steps: impl Future<Output = T>) -> Result<T, HandshakeAborted> {
         let result = self.evicted.run_until_cancelled(timeout(self.registry.limits.duration, steps)).await;
         self.unregister();
         result.ok_or(HandshakeAborted::Evicted)?.map_err(|_| HandshakeAborted::TimedOut)

@@ -43,8 +43,8 @@ pub enum AlarmKind {
     /// Members hold different data. If `is_outlier` is set, the member named in the alarm disagrees
     /// with a majority that holds identical data.
     Diverged { is_outlier: bool },
-    /// A server of another cluster responds at one of the addresses. If `is_member` is set, that
-    /// address belongs to the member named in the alarm.
+    /// An address leads to a server of another cluster. `is_member` is set if it is the address of
+    /// the member named in the alarm.
     OtherCluster { is_member: bool },
     /// A third-party Raft system, such as etcd, indicates that one of its members has this problem.
     Reported(Cause),
@@ -62,7 +62,7 @@ pub enum Cause {
     PeerCertificate,
     /// The member runs at a different address from the one in the member list.
     PeerAddress,
-    /// The member has turned replicated storage off.
+    /// The member is running with its replicated storage (JetStream in NATS) turned off.
     StorageOff,
     /// The member responds, but does not run its replica of the Raft group.
     ReplicaStopped,
@@ -91,9 +91,9 @@ pub enum Cause {
     CatchingUp,
     /// The member is behind the leader and is not catching up.
     Stuck,
-    /// The member fails the engine's health check.
+    /// The member fails the health check of its Raft system, such as etcd.
     Unhealthy,
-    /// The address is a proxy that hides the members.
+    /// The address belongs to a proxy, so individual members cannot be reached through it.
     Proxy,
     /// The server responds, but is not configured to run Raft, or has shut Raft down.
     NoRaft,
@@ -105,8 +105,7 @@ pub enum Cause {
 
 impl Cause {
     /// Returns the name used in JSON output.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::PeerCertificate => "peer-certificate",
             Self::PeerAddress => "peer-address",
@@ -139,8 +138,7 @@ impl Cause {
 
     /// Whether this problem can stop a member from taking part in Raft. Such a problem can explain
     /// missing messages or a missing leader.
-    #[must_use]
-    pub const fn can_disable(self) -> bool {
+    pub(crate) const fn can_disable(self) -> bool {
         matches!(
             self,
             Self::PeerCertificate
@@ -156,17 +154,16 @@ impl Cause {
         )
     }
 
-    /// Whether this is usually just a symptom of another problem that is more useful to report.
-    #[must_use]
-    pub const fn is_secondary(self) -> bool {
+    /// Whether this problem is usually just a symptom. If so, the underlying problem is more useful
+    /// to report.
+    pub(crate) const fn is_secondary(self) -> bool {
         matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)
     }
 }
 
 impl AlarmKind {
     /// Returns the name used in JSON output.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Other => "other",
             Self::DataDirectory => "data-directory",
@@ -188,21 +185,19 @@ impl AlarmKind {
     }
 
     /// Whether the cluster refuses all writes while the alarm lasts.
-    #[must_use]
-    pub const fn stops_writes(&self) -> bool {
+    pub(crate) const fn stops_writes(&self) -> bool {
         matches!(self, Self::NoSpace | Self::Corrupt)
     }
 
     /// Whether this kind of problem keeps the affected node from communicating with its peers.
-    #[must_use]
-    pub const fn excludes_node(&self) -> bool {
+    pub(crate) const fn excludes_node(&self) -> bool {
         matches!(self, Self::DataDirectory | Self::Tls | Self::Identity | Self::Address)
     }
 }
 
 /// An alarm raised by a node, about either itself or one of its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub(crate) struct Problem {
     pub kind: AlarmKind,
     /// The peer that has the problem; `None` if the reporting node has it.
     pub about: Option<NodeId>,
@@ -212,14 +207,12 @@ pub struct Problem {
 
 impl Problem {
     /// Creates an alarm about the reporting node itself.
-    #[must_use]
-    pub const fn local(kind: AlarmKind, text: String) -> Self {
+    pub(crate) const fn local(kind: AlarmKind, text: String) -> Self {
         Self { kind, about: None, text }
     }
 
     /// Creates an alarm about a peer of the reporting node.
-    #[must_use]
-    pub const fn about_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
+    pub(crate) const fn about_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
         Self { kind, about: Some(peer), text }
     }
 }

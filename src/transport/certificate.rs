@@ -67,13 +67,13 @@ pub(crate) fn issuer_hash(der: &[u8]) -> Option<u64> {
 
 /// Expiry warnings start in the last quarter of a certificate's lifetime, but at most this many
 /// days before it expires.
-pub const WARNING_DAYS: u64 = 30;
+const WARNING_DAYS: u64 = 30;
 
 const DAY_SECONDS: u64 = 86_400;
 
 /// The last second in which a certificate is valid, counted from 1970. Displayed as a UTC date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Expiry {
+pub(crate) struct Expiry {
     last_second: u64,
     lifetime_seconds: u64,
 }
@@ -87,8 +87,7 @@ impl fmt::Display for Expiry {
 
 impl Expiry {
     /// Reads the expiry time of a DER certificate. Returns `None` if the bytes cannot be parsed.
-    #[must_use]
-    pub fn from_der(certificate: &[u8]) -> Option<Self> {
+    pub(crate) fn from_der(certificate: &[u8]) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(certificate).ok()?;
         let start = certificate.validity().not_before.timestamp();
         let end = certificate.validity().not_after.timestamp();
@@ -96,27 +95,23 @@ impl Expiry {
     }
 
     /// Returns the expiry time in seconds since 1970.
-    #[must_use]
-    pub const fn seconds(self) -> u64 {
+    pub(crate) const fn seconds(self) -> u64 {
         self.last_second
     }
 
     /// Returns the time at which expiry warnings start, in seconds since 1970.
-    #[must_use]
-    pub fn renew_at(self) -> u64 {
+    pub(crate) fn renew_at(self) -> u64 {
         self.last_second.saturating_sub((self.lifetime_seconds / 4).min(WARNING_DAYS * DAY_SECONDS))
     }
 
     /// Returns the number of whole days until expiry, which is negative after expiry.
-    #[must_use]
-    pub const fn days_left(self, now_seconds: u64) -> i64 {
+    pub(crate) const fn days_left(self, now_seconds: u64) -> i64 {
         self.last_second.cast_signed().saturating_sub(now_seconds.cast_signed()).div_euclid(DAY_SECONDS.cast_signed())
     }
 
     /// Returns an expiry warning for the certificate in `file` once [`Self::renew_at`] has passed.
     /// The warning ends with the text `remedy`.
-    #[must_use]
-    pub fn warning(self, file: &Path, now_seconds: u64, remedy: &str) -> Option<String> {
+    pub(crate) fn warning(self, file: &Path, now_seconds: u64, remedy: &str) -> Option<String> {
         let file = file.display();
         if let Some(since) = now_seconds.checked_sub(self.seconds() + 1) {
             let ago = format_days(since / DAY_SECONDS);

@@ -17,8 +17,9 @@ use tokio::time::Instant;
 use super::time::{ClusterDuration, ClusterTime};
 use super::timer::Timer;
 
-/// The longest time that a once-per-second task waits to be woken by [`ClusterClock::idle_second`].
-/// The extra 250 ms let an idle node finish its current sleep and wake the task first.
+/// How long a periodic task waits for [`ClusterClock::idle_second`] before it runs anyway. The
+/// signal is due once per second, but a sleeping node may send it late. The timeout allows 250 ms
+/// for that.
 pub(crate) const IDLE_SECOND_TIMEOUT_US: u64 = 1_250_000;
 
 /// A point in real time, on either tokio's clock or the system's.
@@ -48,8 +49,8 @@ impl Moment {
 }
 
 fn since_boot() -> Duration {
-    // Only Linux needs a separate clock to count suspended time. Other systems count it in the
-    // monotonic clock or not at all.
+    // On Linux, `Boottime` keeps running while the system is suspended, but `Monotonic` does not.
+    // On other systems, use `Monotonic`, which may or may not include that time.
     #[cfg(target_os = "linux")]
     let clock = ClockId::Boottime;
     #[cfg(not(target_os = "linux"))]
@@ -96,8 +97,7 @@ impl ClockRate {
     /// The rate of a clock that follows cluster time exactly.
     pub const NORMAL: Self = Self { own: 1, cluster: 1 };
 
-    #[must_use]
-    pub const fn is_normal(self) -> bool {
+    pub(crate) const fn is_normal(self) -> bool {
         self.own == self.cluster
     }
 }
@@ -114,7 +114,8 @@ struct Drift {
 impl Drift {
     fn local_us(&self, cluster_us: u64) -> u64 {
         let elapsed = u128::from(cluster_us.saturating_sub(self.since_us)) * u128::from(self.rate.own);
-        // Times before the last rate change are approximated with a rate of 1.
+        // Earlier rates are not stored. For a time before the last rate change, assume that the
+        // clock ran at normal speed.
         let before_us = self.since_us.saturating_sub(cluster_us);
         let local_us = u64::try_from(elapsed / u128::from(self.rate.cluster)).unwrap_or(u64::MAX);
         self.at_us.saturating_add(local_us).saturating_sub(before_us)
@@ -134,9 +135,8 @@ impl ClusterClock {
     /// keeps running while the machine is suspended.
     ///
     /// # Panics
-    /// If either argument is zero. Stop the clock instead.
-    #[must_use]
-    pub fn new(cluster: u32, real: u32) -> Self {
+    /// If either argument is zero. To halt the clock, call `stop`.
+    pub(crate) fn new(cluster: u32, real: u32) -> Self {
         Self::starting_at(Moment::SinceBoot(since_boot()), cluster, real)
     }
 
@@ -160,23 +160,22 @@ impl ClusterClock {
 
     /// Returns a clock for one node. The new clock follows this clock's speed changes and stops,
     /// but can also be made to drift on its own.
-    #[must_use]
-    pub fn for_node(&self) -> Self {
+    pub(crate) fn for_node(&self) -> Self {
         let drift = Arc::new(watch::Sender::new(*self.drift.borrow()));
         Self { state: Arc::clone(&self.state), drift, idle_second: Arc::default() }
     }
 
     /// Returns this clock's speed relative to cluster time.
-    #[must_use]
-    pub fn rate(&self) -> ClockRate {
+    pub(crate) fn rate(&self) -> ClockRate {
         self.drift.borrow().rate
     }
 
-    /// Sets the clock's rate from now on. Any offset accumulated so far remains.
+    /// Sets how fast this node's clock runs relative to cluster time. Any drift accumulated so far
+    /// remains.
     ///
     /// # Panics
-    /// If either part of the rate is zero.
-    pub fn set_rate(&self, rate: ClockRate) {
+    /// If `rate.own` or `rate.cluster` is zero.
+    pub(crate) fn set_rate(&self, rate: ClockRate) {
         assert!(rate.own > 0 && rate.cluster > 0, "a clock cannot run at {rate:?}");
         self.drift.send_if_modified(|drift| {
             if drift.rate == rate {
@@ -189,38 +188,35 @@ impl ClusterClock {
     }
 
     /// Converts a cluster time, past or future, to the time on this clock.
-    #[must_use]
-    pub fn to_local(&self, time: ClusterTime) -> ClusterTime {
+    pub(crate) fn to_local(&self, time: ClusterTime) -> ClusterTime {
         ClusterTime::from_micros(self.drift.borrow().local_us(time.as_micros()))
     }
 
-    /// Returns the current time. This is cluster time unless the rate was changed.
-    #[must_use]
-    pub fn now(&self) -> ClusterTime {
+    /// Returns the current time on this clock. It equals cluster time unless `set_rate` has made
+    /// this clock drift.
+    pub(crate) fn now(&self) -> ClusterTime {
         self.read().0
     }
 
     /// Returns the current time and whether the clock is stopped, both read atomically.
-    #[must_use]
-    pub fn read(&self) -> (ClusterTime, bool) {
+    pub(crate) fn read(&self) -> (ClusterTime, bool) {
         let state = *self.state.borrow();
-        // Read the cluster time before this node's clock rate. In the opposite order, a concurrent
-        // rate change could make time go backwards.
+        // `now_us` must read the cluster time before `to_local` reads this node's clock rate. In
+        // the opposite order, a concurrent rate change could make time go backwards.
         (self.to_local(ClusterTime::from_micros(state.now_us())), state.is_stopped)
     }
 
-    #[must_use]
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.state.borrow().is_stopped
     }
 
     /// Stops the clock, if it is running.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.update(|state| state.is_stopped = true);
     }
 
     /// Restarts the clock from the time at which it stopped.
-    pub fn resume(&self) {
+    pub(crate) fn resume(&self) {
         self.update(|state| state.is_stopped = false);
     }
 
@@ -228,33 +224,31 @@ impl ClusterClock {
     ///
     /// # Panics
     /// If either argument is zero.
-    pub fn set_pace(&self, cluster: u32, real: u32) {
+    pub(crate) fn set_pace(&self, cluster: u32, real: u32) {
         assert!(cluster > 0 && real > 0, "a pace of {cluster}/{real} is not possible; stop the clock instead");
         self.update(|state| (state.cluster, state.real) = (cluster, real));
     }
 
     /// Returns the pace as a ratio of cluster time to real time.
-    #[must_use]
-    pub fn pace(&self) -> (u32, u32) {
+    pub(crate) fn pace(&self) -> (u32, u32) {
         let state = self.state.borrow();
         (state.cluster, state.real)
     }
 
     /// Converts a duration from cluster time to real time at the current pace, as if the clock were
     /// running.
-    #[must_use]
-    pub fn to_real(&self, duration: ClusterDuration) -> Duration {
+    pub(crate) fn to_real(&self, duration: ClusterDuration) -> Duration {
         Duration::from_micros(self.state.borrow().real_us(duration.as_micros()))
     }
 
     /// Waits until the clock is running and has reached `deadline`, even if its pace changes
     /// meanwhile.
-    pub async fn sleep_until(&self, deadline: ClusterTime) {
+    pub(crate) async fn sleep_until(&self, deadline: ClusterTime) {
         self.sleep_on(&Timer::default(), deadline).await;
     }
 
     /// Like [`Self::sleep_until`], but sleeps on the given timer.
-    pub async fn sleep_on(&self, timer: &Timer, deadline: ClusterTime) {
+    pub(crate) async fn sleep_on(&self, timer: &Timer, deadline: ClusterTime) {
         let at_us = deadline.as_micros();
         let mut changes = self.state.subscribe();
         let mut drifts = self.drift.subscribe();
@@ -284,17 +278,17 @@ impl ClusterClock {
 
     /// Waits for the signal that a node sends once per second while it is idle. Periodic tasks wait
     /// for this signal instead of their own timers, so that the process wakes up less often.
-    pub async fn idle_second(&self) {
+    pub(crate) async fn idle_second(&self) {
         self.idle_second.notified().await;
     }
 
     /// Wakes all tasks that are waiting in [`Self::idle_second`].
-    pub fn notify_idle_second(&self) {
+    pub(crate) fn notify_idle_second(&self) {
         self.idle_second.notify_waiters();
     }
 
     /// Waits until the clock is running.
-    pub async fn running(&self) {
+    pub(crate) async fn running(&self) {
         // The sender lives as long as `self`, so the channel is never closed.
         let _ = self.state.subscribe().wait_for(|state| !state.is_stopped).await;
     }

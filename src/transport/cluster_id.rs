@@ -11,43 +11,39 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::raft::Configuration;
 
 /// Derives a cluster id from the bootstrap settings that all members share.
-#[must_use]
-pub fn derive(name: &str, members: &Configuration, chaos: bool) -> u128 {
+pub(crate) fn derive(name: &str, members: &Configuration, chaos: bool) -> u128 {
     let ids: Vec<_> = members.voters().iter().flat_map(|node| node.0.to_le_bytes()).collect();
     let members = xxh3_64(&ids) & !1 | u64::from(chaos);
     u128::from(xxh3_64(name.as_bytes())) << 64 | u128::from(members)
 }
 
-/// Derives the id of a cluster that is restored or recovered from cluster `id`. The new id is
-/// different, so nodes of the two clusters refuse each other. The bits that encode the cluster name
-/// and `--chaos` are kept. All nodes that pass the same `origin` get the same id.
-#[must_use]
-pub fn successor(id: u128, origin: u128) -> u128 {
+/// Derives the id of a cluster that is restored or recovered from cluster `id`. The new id differs
+/// from `id`, so nodes of the two clusters refuse each other.
+///
+/// The bits that encode the cluster name and `--chaos` are kept. The other bits are a hash of `id`
+/// and `origin`, so all nodes must pass the same `origin` to get the same id.
+pub(crate) fn successor(id: u128, origin: u128) -> u128 {
     let rest = xxh3_64(&[id.to_le_bytes(), origin.to_le_bytes()].concat());
     id >> 64 << 64 | u128::from(rest & !1) | id & 1
 }
 
 /// Returns `id` with its name hash replaced by the hash of `name`.
-#[must_use]
-pub fn with_name(id: u128, name: &str) -> u128 {
+pub(crate) fn with_name(id: u128, name: &str) -> u128 {
     u128::from(xxh3_64(name.as_bytes())) << 64 | id & u128::from(u64::MAX)
 }
 
 /// Whether `id` was derived from this cluster name.
-#[must_use]
-pub fn has_name(id: u128, name: &str) -> bool {
+pub(crate) fn has_name(id: u128, name: &str) -> bool {
     id >> 64 == u128::from(xxh3_64(name.as_bytes()))
 }
 
 /// Whether faults may be injected into the cluster.
-#[must_use]
-pub const fn allows_faults(id: u128) -> bool {
+pub(crate) const fn allows_faults(id: u128) -> bool {
     id & 1 == 1
 }
 
-/// Describes which bootstrap setting differed between the clusters with these two ids.
-#[must_use]
-pub const fn difference(one: u128, other: u128) -> &'static str {
+/// Given two different cluster ids, describes the bootstrap setting that caused the difference.
+pub(crate) const fn difference(one: u128, other: u128) -> &'static str {
     let different = one ^ other;
     if different >> 64 != 0 {
         "they were bootstrapped with different --cluster names, or as separate clusters"
@@ -65,7 +61,7 @@ mod tests {
     use crate::raft::Configuration;
 
     #[test]
-    fn cluster_id_difference_names_the_mismatched_flag() {
+    fn cluster_id_mismatch_message_names_the_cli_flag_that_differs() {
         let three = Configuration::first(3);
         let id = derive("demo", &three, false);
         assert_eq!(id, derive("demo", &Configuration::first(3), false));

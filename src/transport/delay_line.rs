@@ -50,7 +50,7 @@ pub(super) struct ProbeOnLink {
     pub(super) probe: Probe,
 }
 
-/// Why a receiver did not get a message that was due.
+/// Why a message could not be delivered.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Undelivered {
     QueueFull,
@@ -60,7 +60,7 @@ pub(super) enum Undelivered {
 /// Counters for one message kind on one directed link. A message in flight is counted as sent, but
 /// not yet as delivered or dropped. A duplicated message counts as delivered twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Messages accepted from the sender.
     pub sent: u64,
     /// Messages put into the receiver's queue.
@@ -219,11 +219,13 @@ impl<R: Receivers> Traffic<R> {
     }
 
     /// Returns the number of messages in flight.
+    #[cfg(test)]
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.len()
     }
 
     /// Returns the counters for messages of `kind` on the link from `from` to `to`.
+    #[cfg(test)]
     pub(super) fn link_counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
         self.links.get(&(from, to)).map(|link| link.counts[kind as usize]).unwrap_or_default()
     }
@@ -272,7 +274,7 @@ pub(super) struct DelayLine<R> {
     /// The maximum number of messages in flight on one link.
     link_capacity: usize,
     traffic: Mutex<Traffic<R>>,
-    /// Wakes [`Self::run`] when the next due time may have moved earlier.
+    /// Wakes [`Self::run`] when an item may be due before its current sleep ends.
     reschedule: Notify,
 }
 
@@ -365,7 +367,7 @@ impl<R: Receivers> DelayLine<R> {
 /// A queue ordered by due time. Items with equal due times leave in insertion order.
 #[derive(Debug)]
 struct DelayQueue<T> {
-    /// The queued items, keyed by due time in microseconds and then by insertion order.
+    /// The queued items, keyed by due time and then by insertion order.
     items: BTreeMap<(ClusterTime, u64), T>,
     pushed: u64,
 }
@@ -397,6 +399,7 @@ impl<T> DelayQueue<T> {
         self.items.extract_if(.., |_, item| predicate(item)).map(|(_, item)| item).collect()
     }
 
+    #[cfg(test)]
     fn len(&self) -> usize {
         self.items.len()
     }

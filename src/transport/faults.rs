@@ -35,8 +35,7 @@ pub enum Links {
 
 impl Links {
     /// Whether this set contains the link from `from` to `to`.
-    #[must_use]
-    pub fn covers(self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn covers(self, from: NodeId, to: NodeId) -> bool {
         match self {
             Self::One { from: one, to: other } => (one, other) == (from, to),
             Self::Between(one, other) => (one, other) == (from, to) || (other, one) == (from, to),
@@ -67,8 +66,7 @@ pub struct MessagePattern {
 
 impl MessagePattern {
     /// Whether a message matches this pattern.
-    #[must_use]
-    pub fn covers(self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
+    pub(crate) fn covers(self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
         self.links.covers(from, to) && self.kind.is_none_or(|wanted| wanted == kind)
     }
 }
@@ -120,7 +118,8 @@ pub enum LinkRule {
     },
     /// Limits the link's throughput, so that messages queue behind earlier ones.
     Bandwidth {
-        /// The approximate limit per second of cluster time. Framing overhead is not counted.
+        /// The approximate bandwidth limit, in bytes per second of cluster time. Framing overhead
+        /// is not counted.
         bytes_per_second: u64,
     },
 }
@@ -131,8 +130,7 @@ const ALWAYS: u32 = 1_000_000;
 impl LinkRule {
     /// Whether the rule has no effect, such as a delay of zero. Setting such a rule removes an
     /// earlier rule of the same type.
-    #[must_use]
-    pub const fn is_noop(self) -> bool {
+    pub(crate) const fn is_noop(self) -> bool {
         match self {
             Self::Cut { .. } => false,
             Self::Bandwidth { bytes_per_second } => bytes_per_second == 0,
@@ -145,8 +143,7 @@ impl LinkRule {
     }
 
     /// Whether the rule drops every message.
-    #[must_use]
-    pub const fn stops_all(self) -> bool {
+    pub(crate) const fn stops_all(self) -> bool {
         matches!(
             self,
             Self::Cut { kind: None } | Self::Loss { per_million: ALWAYS.. } | Self::Corrupt { per_million: ALWAYS.. }
@@ -229,20 +226,19 @@ impl Rules {
         Self { base_delay_us, members: members.into_iter().collect(), links: BTreeMap::new() }
     }
 
-    /// The nodes that have links between them.
-    pub fn members(&self) -> impl Iterator<Item = NodeId> + '_ {
+    /// Returns the nodes whose links these rules cover.
+    pub(crate) fn members(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.iter().copied()
     }
 
     /// Returns the latency of a fault-free link, in microseconds of cluster time.
-    #[must_use]
-    pub const fn base_delay_us(&self) -> u64 {
+    pub(crate) const fn base_delay_us(&self) -> u64 {
         self.base_delay_us
     }
 
     /// Sets a rule on the given links, replacing any earlier rule of the same type. Cuts of
     /// different message kinds accumulate. A probability or delay of zero removes the rule.
-    pub fn set(&mut self, links: Links, rule: LinkRule) {
+    pub(crate) fn set(&mut self, links: Links, rule: LinkRule) {
         for pair in self.matching_pairs(links) {
             let link = self.links.entry(pair).or_default();
             link.set(rule);
@@ -254,7 +250,7 @@ impl Rules {
 
     /// Cuts every link between nodes in different groups, and isolates members that are in no
     /// group. Earlier cuts remain.
-    pub fn partition(&mut self, groups: &[Vec<NodeId>]) {
+    pub(crate) fn partition(&mut self, groups: &[Vec<NodeId>]) {
         let group_of = |node: NodeId| groups.iter().position(|group| group.contains(&node));
         for (from, to) in self.matching_pairs(Links::All) {
             if group_of(from).is_none() || group_of(from) != group_of(to) {
@@ -264,7 +260,7 @@ impl Rules {
     }
 
     /// Removes all rules of these links.
-    pub fn heal(&mut self, links: Links) {
+    pub(crate) fn heal(&mut self, links: Links) {
         self.links.retain(|(from, to), _| !links.covers(*from, *to));
     }
 
@@ -282,8 +278,7 @@ impl Rules {
 
     /// Whether the link from `from` to `to` has a delay, bandwidth, loss, duplication or reordering
     /// rule. Returns false if the link drops every message.
-    #[must_use]
-    pub fn is_degraded(&self, from: NodeId, to: NodeId) -> bool {
+    pub(crate) fn is_degraded(&self, from: NodeId, to: NodeId) -> bool {
         let is_faulty = |link: &LinkFaults| {
             link.delay_us.max(link.jitter_us).max(link.bytes_per_second) > 0
                 || link.loss.max(link.duplicate).max(link.reorder) > 0
@@ -292,13 +287,12 @@ impl Rules {
     }
 
     /// Whether messages of `kind` can travel from `from` to `to` without being blocked by a cut.
-    #[must_use]
-    pub fn passes(&self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
+    pub(crate) fn passes(&self, from: NodeId, to: NodeId, kind: MessageKind) -> bool {
         self.links.get(&(from, to)).is_none_or(|link| !link.cut && !link.cut_kinds.contains(&kind))
     }
 
     /// Lists all active rules per directed link, ordered by sender and receiver.
-    pub fn list(&self) -> impl Iterator<Item = (Links, LinkRule)> + '_ {
+    pub(crate) fn list(&self) -> impl Iterator<Item = (Links, LinkRule)> + '_ {
         self.links.iter().flat_map(|((from, to), link)| {
             let links = Links::One { from: *from, to: *to };
             link.rules().into_iter().map(move |rule| (links, rule))
@@ -313,7 +307,7 @@ impl Rules {
 
 /// The rule by which a message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DropReason {
+pub(crate) enum DropReason {
     /// The link is cut.
     Cut,
     /// The link is cut for this kind of message.
@@ -326,7 +320,7 @@ pub enum DropReason {
 
 /// Whether and when a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub(crate) enum Fate {
     Deliver {
         /// The delivery time, in microseconds of cluster time.
         due_us: u64,
@@ -353,8 +347,8 @@ impl Fate {
 
 /// A reordered message is held back for up to this multiple of the link's usual delay.
 const REORDER_DELAY_FACTOR: u64 = 4;
-/// A reordered message is held back in proportion to the link's delay. On faster links, this value
-/// is used as the delay, so that reordering still occurs.
+/// The minimum link delay to assume when reordering. A reordered message is held back in proportion
+/// to the link's delay. Without this minimum, it would not be overtaken on a very fast link.
 const REORDER_BASE_MIN_US: u64 = 5_000;
 
 #[derive(Clone, Debug)]
@@ -388,8 +382,7 @@ pub struct Faults {
 
 impl Faults {
     /// Applies `rules` with random numbers from `seed`.
-    #[must_use]
-    pub fn new(seed: u64, rules: Rules) -> Self {
+    pub(crate) fn new(seed: u64, rules: Rules) -> Self {
         Self {
             rng: Rng::new(seed),
             rules,
@@ -400,15 +393,14 @@ impl Faults {
         }
     }
 
-    #[must_use]
-    pub const fn rules(&self) -> &Rules {
+    pub(crate) const fn rules(&self) -> &Rules {
         &self.rules
     }
 
     /// Replaces the rules. Messages in flight keep their delivery times. On a link whose rules
     /// changed, new messages may overtake older ones, so that removing a delay takes effect
     /// immediately.
-    pub fn set_rules(&mut self, rules: Rules) {
+    pub(crate) fn set_rules(&mut self, rules: Rules) {
         for (pair, stream) in self.streams.iter_mut().chain(&mut self.probe_streams) {
             if self.rules.base_delay_us != rules.base_delay_us || self.rules.links.get(pair) != rules.links.get(pair) {
                 stream.last_due_us = 0;
@@ -429,7 +421,7 @@ impl Faults {
 
     /// Decides whether and when a message sent at `now_us` is delivered. A corrupted message counts
     /// as dropped.
-    pub fn decide(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
+    pub(crate) fn decide(&mut self, from: NodeId, to: NodeId, kind: MessageKind, now_us: u64) -> Fate {
         if self.decide_corruption(from, to) {
             Fate::Drop { reason: DropReason::Damage }
         } else {
@@ -456,7 +448,7 @@ impl Faults {
 
     /// Decides whether and when a link probe is delivered. Rules for a single message kind do not
     /// apply to probes.
-    pub fn decide_probe(&mut self, from: NodeId, to: NodeId, now_us: u64) -> Fate {
+    pub(crate) fn decide_probe(&mut self, from: NodeId, to: NodeId, now_us: u64) -> Fate {
         let root = &self.rng;
         let label = !(from.0.rotate_left(32) ^ to.0);
         let stream = self.probe_streams.entry((from, to)).or_insert_with(|| LinkStream::new(root.fork(label)));

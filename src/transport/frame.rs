@@ -71,8 +71,8 @@ impl From<io::Error> for FrameError {
     }
 }
 
-/// Whether the bytes are the start of a TLS record. A valid frame never matches, because these
-/// bytes would encode a frame length above 300 MB.
+/// Whether `bytes` starts with a TLS record header. A valid frame never does: read as a length
+/// prefix, such a header would exceed 300 MB.
 const fn is_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [0x14..=0x17, 0x03, 0x00..=0x04, ..])
 }
@@ -147,8 +147,7 @@ impl FrameReader {
     }
 
     /// Whether an incomplete frame is buffered.
-    #[must_use]
-    pub fn has_partial_frame(&self) -> bool {
+    pub(crate) fn has_partial_frame(&self) -> bool {
         !self.frames.read_buffer().is_empty()
     }
 
@@ -164,8 +163,7 @@ impl FrameReader {
     }
 
     /// Bytes received so far.
-    #[must_use]
-    pub const fn bytes(&self) -> u64 {
+    pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 }
@@ -179,7 +177,7 @@ pub struct FrameWriter {
 
 impl FrameWriter {
     /// Buffers a value for the next [`flush`](Self::flush); waits only when the buffer is full.
-    pub async fn feed<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
+    pub(crate) async fn feed<T: Serialize>(&mut self, value: &T) -> Result<(), FrameError> {
         let frame = Pin::new(&mut ChecksumCodec { seed: self.seed }).serialize(value)?;
         self.feed_frame(frame).await
     }
@@ -204,7 +202,7 @@ impl FrameWriter {
     }
 
     /// Writes all buffered frames, in as few writes as possible.
-    pub async fn flush(&mut self) -> Result<(), FrameError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), FrameError> {
         SinkExt::<Bytes>::flush(&mut self.frames).await?;
         Ok(())
     }
@@ -227,8 +225,7 @@ impl FrameWriter {
     }
 
     /// Bytes sent so far.
-    #[must_use]
-    pub const fn bytes(&self) -> u64 {
+    pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 }

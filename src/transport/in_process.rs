@@ -1,7 +1,7 @@
-//! A TCP network that bypasses the operating system for local connections. If a listener was opened
-//! through the same `ShortcutNet`, connections to it use an in-memory pipe.
+//! A TCP network that bypasses the operating system for connections within this process. If the
+//! listener and the dialer use the same `ShortcutNet`, they are connected by an in-memory pipe.
 //!
-//! The bytes are the same as over TCP, so the same access rules apply.
+//! The pipe carries the same bytes as a TCP connection would, so it bypasses no access checks.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,13 +17,13 @@ const BUFFER_BYTES: usize = 256 << 10;
 const BACKLOG: usize = 16;
 
 #[derive(Default)]
-pub struct ShortcutNet {
+pub(crate) struct ShortcutNet {
     listeners: Mutex<BTreeMap<String, mpsc::Sender<Wire>>>,
 }
 
 impl ShortcutNet {
     /// Registers `name` as an alias of the local listener at `address`.
-    pub fn alias(&self, name: String, address: SocketAddr) {
+    pub(crate) fn alias(&self, name: String, address: SocketAddr) {
         let mut listeners = lock(&self.listeners);
         if let Some(listener) = listeners.get(&address.to_string()).cloned() {
             listeners.insert(name, listener);

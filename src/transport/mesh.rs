@@ -11,22 +11,21 @@ use tokio::task::AbortHandle;
 
 use super::Link;
 use super::clock::ClusterClock;
-pub use super::delay_line::Counts;
+pub(crate) use super::delay_line::Counts;
 use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
 use super::probes::{ClockReading, LinkMeasurements, Prober, probes_due};
 use super::sent::{SENT_RETENTION_US, SentMessage};
-use crate::raft::{Envelope, Epoch, MessageKind, NodeId};
+use crate::raft::{Envelope, MessageKind, NodeId};
 
 /// The default capacity of a node's inbox and of each link, in messages.
-pub const QUEUE_CAPACITY: usize = 4_096;
+pub(crate) const QUEUE_CAPACITY: usize = 4_096;
 
 #[derive(Debug)]
 struct Port {
-    epoch: Epoch,
     inbox: mpsc::Sender<Envelope>,
-    /// Dropping this stops the node from sending, because the node's `Link` only holds a weak
-    /// reference to it.
+    /// The node's `Link` holds a weak reference to this value, and can send only while the value
+    /// exists.
     _attached: Arc<()>,
     probers: BTreeMap<NodeId, Prober>,
     /// The number of messages that arrived corrupted.
@@ -45,7 +44,8 @@ impl Receivers for Ports {
         })
     }
 
-    /// Messages are not serialized in memory, so corruption is only counted.
+    /// The in-memory network does not serialize messages, so there are no bytes to corrupt. The
+    /// message is just counted and dropped.
     fn deliver_corrupted(&mut self, envelope: Envelope) {
         if let Some(port) = self.get_mut(&envelope.to) {
             port.damaged += 1;
@@ -77,7 +77,7 @@ impl Receivers for Ports {
     }
 }
 
-/// Ends the mesh's task when the last handle is dropped.
+/// The state shared by all handles to a mesh. Dropping it aborts `delivery_task`.
 #[derive(Debug)]
 struct Shared {
     delay_line: Arc<DelayLine<Ports>>,
@@ -95,7 +95,7 @@ impl Drop for Shared {
 /// A handle to the in-memory network. Clones share the network, which stops when the last one is
 /// dropped.
 #[derive(Clone, Debug)]
-pub struct Mesh {
+pub(crate) struct Mesh {
     shared: Arc<Shared>,
 }
 
@@ -103,8 +103,7 @@ impl Mesh {
     /// Creates a network without nodes. `seed` determines how the fault rules affect each message.
     /// Queues hold `capacity` messages (usually [`QUEUE_CAPACITY`]). Must be called within a tokio
     /// runtime.
-    #[must_use]
-    pub fn new(clock: ClusterClock, seed: u64, rules: Rules, capacity: usize) -> Self {
+    pub(crate) fn new(clock: ClusterClock, seed: u64, rules: Rules, capacity: usize) -> Self {
         let delay_line = Arc::new(DelayLine::new(clock.clone(), capacity, Faults::new(seed, rules), Ports::new()));
         let delivery_task = tokio::spawn({
             let delay_line = Arc::clone(&delay_line);
@@ -113,14 +112,13 @@ impl Mesh {
         Self { shared: Arc::new(Shared { delay_line, clock, capacity, delivery_task: delivery_task.abort_handle() }) }
     }
 
-    /// Connects `node` to the network, replacing any earlier connection. `epoch` is the number of
-    /// times that the node has started.
-    pub fn attach(&self, node: NodeId, epoch: Epoch) -> Link {
+    /// Connects `node` to the network, replacing any earlier connection.
+    pub(crate) fn attach(&self, node: NodeId) -> Link {
         let (inbox, incoming) = mpsc::channel(self.shared.capacity);
         let attached = Arc::new(());
         let mesh = Arc::downgrade(&self.shared);
         let is_attached = Arc::downgrade(&attached);
-        self.set_port(node, Some(Port { epoch, inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
+        self.set_port(node, Some(Port { inbox, _attached: attached, probers: BTreeMap::new(), damaged: 0 }));
         let outgoing = Box::new(move |envelope| {
             if let Some(mesh) = mesh.upgrade().filter(|_| is_attached.strong_count() > 0) {
                 mesh.delay_line.send(envelope);
@@ -131,7 +129,7 @@ impl Mesh {
 
     /// Disconnects `node`. Messages in flight to the node are lost, and so are messages that it
     /// sends afterwards.
-    pub fn detach(&self, node: NodeId) {
+    pub(crate) fn detach(&self, node: NodeId) {
         self.set_port(node, None);
     }
 
@@ -144,50 +142,40 @@ impl Mesh {
         };
     }
 
-    /// Returns the id and epoch (start count) of each attached node.
-    #[must_use]
-    pub fn attached(&self) -> Vec<(NodeId, Epoch)> {
-        self.shared.delay_line.lock().receivers.iter().map(|(node, port)| (*node, port.epoch)).collect()
-    }
-
     /// Returns the current fault rules.
-    #[must_use]
-    pub fn rules(&self) -> Rules {
+    pub(crate) fn rules(&self) -> Rules {
         self.shared.delay_line.lock().rules().clone()
     }
 
     /// Replaces the rules, for messages sent from now on.
-    pub fn set_rules(&self, rules: Rules) {
+    pub(crate) fn set_rules(&self, rules: Rules) {
         self.shared.delay_line.lock().set_rules(rules);
     }
 
     /// Returns the number of messages in flight.
-    #[must_use]
-    pub fn in_flight(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn in_flight(&self) -> usize {
         self.shared.delay_line.lock().in_flight()
     }
 
     /// Returns the counters for messages of `kind` on the link from `from` to `to`.
-    #[must_use]
-    pub fn counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
+    #[cfg(test)]
+    pub(crate) fn counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
         self.shared.delay_line.lock().link_counts(from, to, kind)
     }
 
     /// Returns the sender, receiver and total counters of each link that has carried a message.
-    #[must_use]
-    pub fn totals(&self) -> Vec<(NodeId, NodeId, Counts)> {
+    pub(crate) fn totals(&self) -> Vec<(NodeId, NodeId, Counts)> {
         self.shared.delay_line.lock().totals().collect()
     }
 
     /// Returns the number of corrupted messages that a node has received since it was attached.
-    #[must_use]
-    pub fn damaged(&self, node: NodeId) -> u64 {
+    pub(crate) fn damaged(&self, node: NodeId) -> u64 {
         self.shared.delay_line.lock().receivers.get(&node).map_or(0, |port| port.damaged)
     }
 
     /// Returns a node's link measurements for each peer. The list is empty if the node is detached.
-    #[must_use]
-    pub fn link_measurements(&self, node: NodeId) -> Vec<LinkMeasurements> {
+    pub(crate) fn link_measurements(&self, node: NodeId) -> Vec<LinkMeasurements> {
         let now_us = self.shared.clock.now().as_micros();
         let traffic = self.shared.delay_line.lock();
         let probers = traffic.receivers.get(&node).map(|port| &port.probers);
@@ -195,15 +183,14 @@ impl Mesh {
     }
 
     /// Returns the newest message of each kind that a node has recently sent on each link.
-    #[must_use]
-    pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
+    pub(crate) fn sent(&self, node: NodeId) -> Vec<SentMessage> {
         let since_us = self.shared.clock.now().as_micros().saturating_sub(SENT_RETENTION_US);
         self.shared.delay_line.lock().sent_by(node, since_us).collect()
     }
 
     /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and
     /// kind.
-    pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
+    pub(crate) fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
         self.shared.delay_line.lock().take_drops()
     }
 }

@@ -86,6 +86,7 @@ pub struct Dropped {
     /// Outgoing messages that were too long for a frame, or had the wrong sender id or epoch.
     #[serde(rename = "unfit")]
     pub invalid: u64,
-    /// Incoming messages whose node ids or epoch did not match the connection's handshake.
+    /// The number of incoming messages whose node ids or epoch (start count) differed from those in
+    /// the connection's handshake.
     pub forged: u64,
 }

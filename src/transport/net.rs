@@ -75,7 +75,7 @@ impl Net for Tcp {
 
 /// Connects to the first address that accepts the connection. An unresponsive address delays the
 /// next attempt only briefly.
-pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+pub(crate) async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut waiting = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();
     let mut last_error = io::ErrorKind::AddrNotAvailable.into();
@@ -116,9 +116,8 @@ impl Listener for BoundListener {
     }
 }
 
-/// Returns advice on which address to choose after binding a listener failed with `error`.
-#[must_use]
-pub fn bind_advice(error: &io::Error) -> &'static str {
+/// Suggests how to fix a listen address that could not be bound.
+pub(crate) fn bind_advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => "choose a free port",
         io::ErrorKind::PermissionDenied => "choose port 1024 or higher",

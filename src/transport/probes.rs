@@ -21,9 +21,9 @@ use super::time::ClusterDuration;
 use crate::raft::NodeId;
 
 /// Cluster time between two probes to a peer, in microseconds.
-pub const PROBE_INTERVAL_US: u64 = 1_000_000;
+pub(crate) const PROBE_INTERVAL_US: u64 = 1_000_000;
 
-/// Cluster time between two bursts of probes on a faulty link, in microseconds.
+/// The cluster time between two bursts of probes on a link with injected faults.
 pub(super) const FAULTY_PROBE_INTERVAL: ClusterDuration = ClusterDuration::from_millis(50);
 /// The number of probes sent back to back. Reordering only shows if probes follow each other
 /// closely.
@@ -45,7 +45,7 @@ const LATE_US: i64 = 150_000;
 
 /// The number of recent probes that are checked for lateness.
 const LATENESS_WINDOW: usize = 16;
-/// The number of late probes that raises an alarm.
+/// An alarm is raised if this many of the last `LATENESS_WINDOW` probes are late.
 const LATE_MIN: usize = 4;
 
 /// A measurement packet that a node periodically sends to each peer.
@@ -59,14 +59,14 @@ pub struct Probe {
     /// clock.
     #[serde(rename = "clock_us")]
     pub unix_us: Option<u64>,
-    /// An acknowledgement of the probes that traveled in the opposite direction.
+    /// A summary of the probes that the sender has received from this probe's recipient.
     pub received: Option<ReceivedProbes>,
 }
 
 /// A summary of the probes that a node has received from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedProbes {
-    /// The [`Probe::start`] of the newest probe received.
+    /// The time at which the peer began probing, copied from [`Probe::start`] of its newest probe.
     pub start: u64,
     pub number: u64,
     /// The time since the newest probe arrived, in microseconds of cluster time.
@@ -76,18 +76,18 @@ pub struct ReceivedProbes {
 
 /// A simultaneous reading of a node's cluster clock and wall clock.
 #[derive(Clone, Copy, Debug)]
-pub struct ClockReading {
+pub(crate) struct ClockReading {
     /// Cluster time in microseconds.
     pub now_us: u64,
     /// See [`Probe::unix_us`].
     pub unix_us: Option<u64>,
 }
 
-/// How many of the last probes were lost in one direction.
+/// The number of recent probes that were lost in one direction of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeLoss {
     pub lost: u8,
-    /// The number of probes in the sample, or 0 if there is no data yet.
+    /// The number of recent probes over which `lost` was counted, or 0 if there is no data yet.
     #[serde(rename = "of")]
     pub total: u8,
 }
@@ -97,7 +97,7 @@ pub struct ProbeLoss {
 pub struct ClockOffset {
     /// The offset in microseconds, which is negative if the peer's clock is behind.
     pub ahead_us: i64,
-    /// The maximum error of the estimate in either direction, which is half a round trip.
+    /// The maximum error of `ahead_us`, positive or negative. It equals half the round-trip time.
     pub error_us: u64,
 }
 
@@ -126,8 +126,8 @@ pub struct ProbeCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkMeasurements {
     pub peer: NodeId,
-    /// The time since which this node has expected probes from the peer. It is reset after this
-    /// node was paused, and while a local fault rule cuts the link.
+    /// The time at which this node began to expect probes from the peer. It is reset when this node
+    /// resumes from a pause, and for as long as a local fault rule cuts the link.
     pub due_since_us: u64,
     /// The time at which the peer's newest probe arrived.
     pub heard_at_us: Option<u64>,
@@ -142,8 +142,8 @@ pub struct LinkMeasurements {
     pub counts: ProbeCounts,
 }
 
-/// Returns the number of probes to send now on a link. A link degraded by injected faults gets a
-/// burst. Any other link gets one probe if `probe_all_links` is set.
+/// Returns the number of probes to send now on a link. If injected faults degrade the link without
+/// cutting it, this is `BURST_SIZE`. Otherwise it is 1 if `probe_all_links` is set, and 0 if not.
 pub(super) fn probes_due(rules: &Rules, from: NodeId, to: NodeId, probe_all_links: bool) -> usize {
     let is_degraded = rules.is_degraded(from, to) || rules.is_degraded(to, from);
     if is_degraded && !rules.is_cut(from, to) { BURST_SIZE } else { usize::from(probe_all_links) }
@@ -181,7 +181,7 @@ impl Arrivals {
         self.arrived_bits |= slot;
     }
 
-    /// How many of the last probes are missing at `now_us`.
+    /// Returns how many of the peer's recent probes have not arrived by `now_us`.
     fn lost(&self, now_us: u64) -> ProbeLoss {
         // If the peer has gone silent, count each missed probe interval as a lost probe. Allow half
         // an interval for a probe that is still in flight.
@@ -249,8 +249,9 @@ impl Prober {
         if self.last_sent == 0 || is_cut || was_paused {
             self.due_since_us = now.now_us;
         }
-        // Discard the transit times while a fault is injected, so that the expected delays raise no
-        // alarm. Probes are sent this often only on links with injected faults.
+        // Injected faults delay probes on purpose, which must not raise an alarm. So discard the
+        // measured transit times if the link has such a fault. A short gap between probes implies
+        // one, because only faulty links are probed that often.
         if is_cut || now.now_us.saturating_sub(last_us) < PROBE_INTERVAL_US / 2 {
             self.transits_us.clear();
         }
@@ -297,7 +298,8 @@ impl Prober {
     fn record_transit(&mut self, probe: Probe, now: ClockReading) {
         let Some((theirs, ours)) = probe.unix_us.zip(now.unix_us) else { return };
         let transit_us = ours.cast_signed().saturating_sub(theirs.cast_signed());
-        // Probes that arrive together were delayed by a single pause, so record only the first.
+        // Probes that arrive together were all held up by the same stall. Record only the first, so
+        // that the stall counts once.
         if self
             .arrivals
             .is_some_and(|arrivals| now.now_us.saturating_sub(arrivals.newest_at_us) < PROBE_INTERVAL_US / 20)
@@ -338,7 +340,8 @@ impl Prober {
         let error_us = round_trip_us / 2;
         let ahead_us = theirs.saturating_add(error_us).cast_signed().saturating_sub(ours.cast_signed());
         let is_old = |at_us: u64| now.now_us.saturating_sub(at_us) > CLOCK_ESTIMATE_TTL_US;
-        // The shortest round trip gives the most accurate estimate.
+        // A shorter round trip gives a more accurate clock offset. Keep the most accurate estimate
+        // until it gets too old.
         if self.clock.is_none_or(|(best, at_us)| error_us <= best.error_us || is_old(at_us)) {
             self.clock = Some((ClockOffset { ahead_us, error_us }, now.now_us));
         }
@@ -368,7 +371,7 @@ mod tests {
     /// The one-way delays from the first node to the second, and back.
     const DELAYS_US: (u64, u64) = (3_000, 5_000);
 
-    /// Two nodes that probe each other; the clock of the second is five seconds ahead.
+    /// Two nodes that probe each other. The second node's clock is 5 s ahead.
     #[derive(Default)]
     struct Pair {
         one: Prober,
@@ -421,8 +424,8 @@ mod tests {
         let theirs = other.clock.unwrap();
         assert!((ours.ahead_us - 5_000_000).unsigned_abs() <= ours.error_us, "{ours:?}");
         assert!((theirs.ahead_us + 5_000_000).unsigned_abs() <= theirs.error_us, "{theirs:?}");
-        // The outgoing sample is one probe smaller, because the peer sent its last report before
-        // our last probe arrived.
+        // `lost_to` covers only 9 probes. It is reported by the peer, whose last report was sent
+        // before our 10th probe arrived.
         assert_eq!((one.lost_from, one.lost_to), (ProbeLoss { lost: 0, total: 10 }, ProbeLoss { lost: 0, total: 9 }));
     }
 
@@ -439,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_lost_duplicated_and_reordered_probes() {
+    fn prober_counts_lost_duplicated_and_reordered_probes() {
         let mut prober = Prober::default();
         // Probe 4 is lost, probe 7 overtakes probe 6, and probe 8 arrives twice.
         for number in [1, 2, 3, 5, 7, 6, 8, 8, 9] {
@@ -474,7 +477,8 @@ mod tests {
         assert_eq!(one.lost_to, ProbeLoss { lost: 32, total: 32 });
         assert_eq!(other.heard_at_us, Some(5 * SECOND + DELAYS_US.0));
         assert_eq!(other.lost_from, ProbeLoss { lost: 32, total: 32 });
-        // A restarted peer that has received no probes reports total loss.
+        // Restart the peer. It acknowledges no probes, so the first node counts all of its probes
+        // as lost.
         pair.other = Prober::default();
         pair.run(3, |_| false, |_| true);
         let (one, other) = pair.measure();

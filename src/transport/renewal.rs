@@ -17,20 +17,20 @@ use crate::raft::NodeId;
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
-/// Real time between two checks of the files.
-pub const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the TLS files are checked for changes, in real time.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct Alarms {
     /// The alarm text if the certificate files have changed and cannot be used.
     unusable: Option<String>,
-    /// Certificates that expire soon or have expired.
+    /// A warning for each certificate that expires soon or has expired.
     expiring: Vec<String>,
 }
 
 /// Monitors the certificate files of one node.
 #[derive(Debug)]
-pub struct Renewal {
+pub(crate) struct Renewal {
     tls: Arc<Tls>,
     node: NodeId,
     alarms: Mutex<Alarms>,
@@ -38,14 +38,13 @@ pub struct Renewal {
 
 impl Renewal {
     /// Creates a monitor for certificates that were just loaded.
-    #[must_use]
-    pub fn new(tls: Arc<Tls>, node: NodeId) -> Self {
+    pub(crate) fn new(tls: Arc<Tls>, node: NodeId) -> Self {
         let alarms = Alarms { unusable: None, expiring: tls.expiry_warnings(SystemTime::now()) };
         Self { tls, node, alarms: Mutex::new(alarms) }
     }
 
-    /// Checks the files once. Blocks on the disk.
-    pub fn poll(&self, now: SystemTime) {
+    /// Checks the certificate files for changes once. Blocks on disk I/O.
+    pub(crate) fn poll(&self, now: SystemTime) {
         let renewed = self.tls.renew(self.node);
         if let Ok(true) = renewed {
             tracing::info!("certificates were renewed: new connections use them");
@@ -67,34 +66,31 @@ impl Renewal {
     }
 
     /// Returns the current certificate alarms. Each message includes a remedy.
-    #[must_use]
-    pub fn alarms(&self) -> Vec<(AlarmKind, String)> {
+    pub(crate) fn alarms(&self) -> Vec<(AlarmKind, String)> {
         let alarms = lock(&self.alarms);
         let unusable = alarms.unusable.iter().map(|text| (AlarmKind::Certificate, text.clone()));
         unusable.chain(alarms.expiring.iter().map(|text| (AlarmKind::CertificateExpiry, text.clone()))).collect()
     }
 
     /// Returns the earliest expiry time of the certificates in use.
-    #[must_use]
-    pub fn earliest_expiry(&self) -> Option<Expiry> {
+    pub(crate) fn earliest_expiry(&self) -> Option<Expiry> {
         self.tls.earliest_expiry()
     }
 
     /// Returns the days until the earliest expiry of any certificate in use. Negative after expiry.
-    #[must_use]
-    pub fn days_left(&self) -> Option<i64> {
+    pub(crate) fn days_left(&self) -> Option<i64> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         self.tls.earliest_expiry().map(|end| end.days_left(now))
     }
 
     /// Checks the files every [`POLL_INTERVAL`], forever. Must be called within a tokio runtime.
-    pub async fn watch(self: Arc<Self>) -> Infallible {
+    pub(crate) async fn watch(self: Arc<Self>) -> Infallible {
         let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
             let this = Arc::clone(&self);
-            // Ignore a panic in this check, because the next check runs anyway.
+            // Ignore a panic in `poll`. The files are polled again after the next interval.
             let _ = tokio::task::spawn_blocking(move || this.poll(SystemTime::now())).await;
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! The system resolver may take longer than any connection timeout, for example while its first
 //! name server is down. A lookup therefore runs on its own thread, and its answer is kept for later
-//! attempts. Every attempt starts a fresh lookup, so a name that moves is followed.
+//! connection attempts. Every attempt also starts a fresh lookup, in case the host's address has
+//! changed.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,13 +26,13 @@ const NAMES_MAX: usize = 1_024;
 
 #[derive(Default)]
 struct Lookup {
-    /// The last successful answer.
+    /// The result of the last successful DNS lookup.
     addresses: Vec<SocketAddr>,
     error: Option<String>,
     is_pending: bool,
 }
 
-/// Starts a lookup unless one is pending.
+/// Starts a DNS lookup of `address`, unless one is already running.
 fn refresh(address: &str) -> io::Result<watch::Receiver<Lookup>> {
     static NAMES: Mutex<BTreeMap<String, watch::Sender<Lookup>>> = Mutex::new(BTreeMap::new());
     let mut names = lock(&NAMES);
@@ -55,8 +56,8 @@ fn refresh(address: &str) -> io::Result<watch::Receiver<Lookup>> {
     Ok(name.subscribe())
 }
 
-/// Returns the socket addresses of `host:port`, at least one.
-pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+/// Resolves `host:port` to a non-empty list of socket addresses.
+pub(crate) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     if let Ok(literal) = address.parse() {
         return Ok(vec![literal]);
     }

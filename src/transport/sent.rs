@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::raft::message::AppendOutcome;
 use crate::raft::{Envelope, Index, Message, MessageKind, NodeId};
 
-/// How long a sent message is reported to observers, in microseconds of cluster time.
-pub const SENT_RETENTION_US: u64 = 200_000;
+/// How long a sent message stays visible to observers, in microseconds of cluster time.
+pub(crate) const SENT_RETENTION_US: u64 = 200_000;
 
 /// A summary of the newest message of one kind on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub struct SentMessage {
     /// yes-or-no reply.
     #[serde(rename = "says_yes")]
     pub is_success: Option<bool>,
-    /// The last entry that the message carries or acknowledges, if any.
+    /// The index of the last log entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,
     /// The send time, in microseconds of cluster time.
     pub sent_us: u64,
@@ -28,8 +28,7 @@ pub struct SentMessage {
 
 impl SentMessage {
     /// Summarizes a message that was sent at `sent_us`.
-    #[must_use]
-    pub fn new(envelope: &Envelope, sent_us: u64, due_us: Option<u64>) -> Self {
+    pub(crate) fn new(envelope: &Envelope, sent_us: u64, due_us: Option<u64>) -> Self {
         let (says_yes, index) = match &envelope.message {
             Message::PreVoteReply { granted, .. } | Message::RequestVoteReply { granted } => (Some(*granted), None),
             Message::AppendEntries(append) => (None, append.entries.last().map(|entry| entry.index)),

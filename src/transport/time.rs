@@ -16,28 +16,27 @@ use crate::raft::TICK_US;
 pub struct ClusterTime(u64);
 
 impl ClusterTime {
-    pub const ZERO: Self = Self(0);
+    pub(crate) const ZERO: Self = Self(0);
 
     pub const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
 
-    pub const fn as_micros(self) -> u64 {
+    pub(crate) const fn as_micros(self) -> u64 {
         self.0
     }
 
-    pub const fn as_secs(self) -> u64 {
+    pub(crate) const fn as_secs(self) -> u64 {
         self.0 / 1_000_000
     }
 
     /// Returns the time elapsed since `earlier`, or `None` if `earlier` is in the future.
-    pub fn checked_duration_since(self, earlier: Self) -> Option<ClusterDuration> {
+    pub(crate) fn checked_duration_since(self, earlier: Self) -> Option<ClusterDuration> {
         self.0.checked_sub(earlier.0).map(ClusterDuration)
     }
 
     /// Returns the first multiple of `period` that is later than this time.
-    #[must_use]
-    pub const fn next_boundary(self, period: ClusterDuration) -> Self {
+    pub(crate) const fn next_boundary(self, period: ClusterDuration) -> Self {
         Self((self.0 + 1).next_multiple_of(period.0))
     }
 }
@@ -62,17 +61,17 @@ pub struct ClusterDuration(u64);
 
 impl ClusterDuration {
     /// The length of one tick of the Raft core.
-    pub const TICK: Self = Self(TICK_US);
+    pub(crate) const TICK: Self = Self(TICK_US);
 
-    pub const fn from_micros(micros: u64) -> Self {
+    pub(crate) const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
 
-    pub const fn from_millis(millis: u64) -> Self {
+    pub(crate) const fn from_millis(millis: u64) -> Self {
         Self(millis * 1_000)
     }
 
-    pub const fn as_micros(self) -> u64 {
+    pub(crate) const fn as_micros(self) -> u64 {
         self.0
     }
 }

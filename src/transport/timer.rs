@@ -14,7 +14,7 @@ use tokio::io::unix::AsyncFd;
 /// A timer that one task at a time can sleep on. The default uses tokio's clock, which tests can
 /// pause.
 #[derive(Debug, Default)]
-pub struct Timer(Option<AsyncFd<OwnedFd>>);
+pub(crate) struct Timer(Option<AsyncFd<OwnedFd>>);
 
 impl Timer {
     /// Creates an operating system timer, falling back to tokio's. Must be called within a tokio
@@ -24,7 +24,7 @@ impl Timer {
         deprecated,
         reason = "only a wrapper that changes its descriptor makes it unsound; its successor needs `unsafe`"
     )]
-    pub fn system() -> Self {
+    pub(crate) fn system() -> Self {
         Self(system::create().and_then(|fd| AsyncFd::with_interest(fd, tokio::io::Interest::READABLE).ok()))
     }
 
@@ -34,7 +34,8 @@ impl Timer {
             && system::set(fd.get_ref(), duration)
             && let Ok(mut expired) = fd.readable().await
         {
-            // Rearming the timerfd resets it, so there is no need to read from it.
+            // A timerfd is normally read to clear its expiry. That is unnecessary here, because the
+            // next `set` clears it too.
             return expired.clear_ready();
         }
         tokio::time::sleep(duration).await;

@@ -33,11 +33,12 @@ use crate::util::secrets::{self, SecretFileError};
 use crate::util::sync::lock;
 
 /// The domain of the DNS names in node certificates, as in `n3.raft-tui` for node 3.
-pub const DOMAIN: &str = "raft-tui";
+pub(crate) const DOMAIN: &str = "raft-tui";
 
-/// A DNS name included in every certificate that `raft-tui certs` creates, so that one Prometheus
-/// job can scrape all nodes. Nodes and consoles do not use this name.
-pub const SERVER_NAME: &str = "node.raft-tui";
+/// A DNS name that `raft-tui certs` puts in every node certificate. A Prometheus job expects a
+/// single server name, so this lets one job scrape all nodes. Nodes and consoles send this name
+/// when they connect, but do not verify it.
+pub(crate) const SERVER_NAME: &str = "node.raft-tui";
 
 /// Why certificates and keys cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -100,8 +101,7 @@ pub enum TlsError {
 
 impl TlsError {
     /// Whether the error is about a key file with unsafe permissions.
-    #[must_use]
-    pub const fn is_insecure_key(&self) -> bool {
+    pub(crate) const fn is_insecure_key(&self) -> bool {
         matches!(self, Self::InsecureKey { .. })
     }
 }
@@ -129,15 +129,14 @@ impl fmt::Debug for PeerCertificate {
 }
 
 /// Whether a connection failed because the other side did not respond with TLS.
-#[must_use]
-pub fn is_plaintext_peer(error: &io::Error) -> bool {
+pub(crate) fn is_plaintext_peer(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     matches!(error, Some(rustls::Error::InvalidMessage(_)))
 }
 
 /// Why a certificate was not trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CertificateRejection {
+pub(crate) enum CertificateRejection {
     /// This side rejected the peer's certificate. The text gives the problem and its remedy.
     Theirs(&'static str),
     /// The peer rejected this side's certificate. The text gives the problem and its remedy.
@@ -145,9 +144,9 @@ pub enum CertificateRejection {
 }
 
 impl CertificateRejection {
-    /// Finds out whether a connection failed because of a certificate.
-    #[must_use]
-    pub fn from_error(error: &io::Error) -> Option<Self> {
+    /// Returns the certificate problem that caused `error`, or `None` if the error has another
+    /// cause.
+    pub(crate) fn from_error(error: &io::Error) -> Option<Self> {
         match error.get_ref()?.downcast_ref::<rustls::Error>()? {
             rustls::Error::InvalidCertificate(reason) => Some(Self::Theirs(match reason {
                 CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there",
@@ -198,7 +197,8 @@ struct NodeFiles {
     key: PathBuf,
 }
 
-/// The TLS state built from the files. A renewal replaces all of it atomically.
+/// The TLS state built from the certificate, key and CA files. It is replaced atomically when
+/// certificates are renewed.
 struct TlsState {
     connector: TlsConnector,
     acceptors: Option<Acceptors>,
@@ -236,14 +236,15 @@ impl Tls {
         Ok(Self { files: Files::Node(files), current: Mutex::new(Arc::new(state)) })
     }
 
-    /// Loads only the trusted CAs, for a console. The result can dial but not accept connections.
+    /// Loads only the trusted CAs, which is all that a console needs. The result can make outgoing
+    /// connections, but cannot accept incoming ones.
     pub fn load_ca_only(ca: &Path) -> Result<Self, TlsError> {
         let state = TlsState::trusting(ca)?;
         Ok(Self { files: Files::Console(ca.to_owned()), current: Mutex::new(Arc::new(state)) })
     }
 
     /// Reloads a console's trusted CAs. If the file is invalid, the previous CAs stay in use.
-    pub fn reload_roots(&self) {
+    pub(crate) fn reload_roots(&self) {
         if let Files::Console(ca) = &self.files
             && let Ok(state) = TlsState::trusting(ca)
         {
@@ -253,7 +254,7 @@ impl Tls {
 
     /// Checks that the current certificate belongs to `node` and is signed by a trusted CA. An
     /// expired or not yet valid certificate passes, because it can be renewed while the node runs.
-    pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
+    pub(crate) fn check(&self, node: NodeId) -> Result<(), TlsError> {
         match (&self.files, &self.state().identity) {
             (Files::Node(files), Some(identity)) => identity.check(files, node, true),
             _ => Ok(()),
@@ -261,7 +262,7 @@ impl Tls {
     }
 
     /// Like [`Self::check`], but the certificate must be valid now.
-    pub fn check_now(&self, node: NodeId) -> Result<(), TlsError> {
+    pub(crate) fn check_now(&self, node: NodeId) -> Result<(), TlsError> {
         match (&self.files, &self.state().identity) {
             (Files::Node(files), Some(identity)) => identity.check(files, node, false),
             _ => Ok(()),
@@ -270,7 +271,7 @@ impl Tls {
 
     /// Reloads the node's certificate files if they have changed. Returns whether new certificates
     /// were installed. If the new files fail validation, the previous certificates stay in use.
-    pub fn renew(&self, node: NodeId) -> Result<bool, TlsError> {
+    pub(crate) fn renew(&self, node: NodeId) -> Result<bool, TlsError> {
         let Files::Node(files) = &self.files else { return Ok(false) };
         let contents = files.read()?;
         if self.state().identity.as_ref().is_some_and(|identity| identity.digests == contents.digests()) {
@@ -301,27 +302,27 @@ impl Tls {
     }
 
     /// Returns the earliest expiry time of the node's certificate chain and its CA.
-    #[must_use]
-    pub fn earliest_expiry(&self) -> Option<Expiry> {
+    pub(crate) fn earliest_expiry(&self) -> Option<Expiry> {
         let state = self.state();
         let identity = state.identity.as_ref()?;
         identity.cert_expiry.into_iter().chain(identity.ca_expiry).min()
     }
 
     /// Accepts another node, which must present a valid certificate.
-    pub async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerCertificate)> {
+    pub(crate) async fn accept_peer(&self, wire: Wire) -> io::Result<(Wire, PeerCertificate)> {
         let stream = self.state().acceptors()?.peers.accept(wire).await?;
         let name = peer_name(stream.get_ref().1.peer_certificates())?;
         Ok((Box::new(stream), name))
     }
 
     /// Accepts a console. A client certificate is optional, but must be valid if presented.
-    pub async fn accept_console(&self, wire: Wire) -> io::Result<Wire> {
+    pub(crate) async fn accept_console(&self, wire: Wire) -> io::Result<Wire> {
         Ok(self.accept_client(wire).await?.0)
     }
 
-    /// Accepts a client, and returns whether it presented a certificate, which must then be valid.
-    pub async fn accept_client(&self, wire: Wire) -> io::Result<(Wire, bool)> {
+    /// Accepts a client's TLS connection. Returns the connection, and whether the client presented
+    /// a certificate. An invalid certificate is an error.
+    pub(crate) async fn accept_client(&self, wire: Wire) -> io::Result<(Wire, bool)> {
         let stream = self.state().acceptors()?.consoles.accept(wire).await?;
         let has_certificate = stream.get_ref().1.peer_certificates().is_some();
         Ok((Box::new(stream), has_certificate))
@@ -358,7 +359,7 @@ impl TlsState {
 }
 
 impl NodeIdentity {
-    /// Checks that peers would accept this as the certificate of `node`.
+    /// Checks that peers would accept this certificate from `node`.
     fn check(&self, files: &NodeFiles, node: NodeId, ignore_validity_period: bool) -> Result<(), TlsError> {
         let unsigned = |reason: &dyn fmt::Display| TlsError::Unsigned {
             cert: files.cert.clone(),
@@ -488,8 +489,8 @@ impl FileContents {
             root_store(&files.ca, std::slice::from_ref(*ca)).is_ok_and(|only| verify(&chain, &Arc::new(only)).is_ok())
         };
         let identity = NodeIdentity {
-            // Use the latest expiry among the CAs that signed this certificate, because the file
-            // may hold both the old and the renewed version of a CA.
+            // The CA file may hold both the old and the renewed certificate of the signing CA. Use
+            // the one that expires last.
             ca_expiry: trusted.iter().filter(has_signed).filter_map(expiry).max(),
             cert_expiry: chain.iter().filter_map(expiry).min(),
             roots,
@@ -501,22 +502,22 @@ impl FileContents {
 }
 
 /// Whether this PEM certificate is currently valid and signed by a CA in the file `ca`.
-pub fn is_signed_by(certificate: &str, ca: &Path) -> Result<bool, TlsError> {
+pub(crate) fn is_signed_by(certificate: &str, ca: &Path) -> Result<bool, TlsError> {
     Ok(verify(&parse_certificates(ca, certificate.as_bytes())?, &Arc::new(read_roots(ca)?)).is_ok())
 }
 
 /// Reads a file of certificates.
-pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     parse_certificates(path, &read(path)?)
 }
 
 /// Reads a file of CAs to trust.
-pub fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
+pub(crate) fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     root_store(path, &read_certificates(path)?)
 }
 
 /// Reads a private key, refusing a file that other users can access.
-pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub(crate) fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     parse_key(path, &read_secret(path)?)
 }
 
@@ -541,7 +542,7 @@ fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError
     })
 }
 
-/// Describes what a file contains instead of the expected PEM section.
+/// Describes the contents of a file that lacks the expected PEM section, for an error message.
 fn missing_pem(bytes: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(bytes);
     match bytes {

@@ -40,7 +40,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
 }
 
 /// Overwrites `bytes` with `head` followed by the encoded value, allocating at most once.
-pub fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
+pub(crate) fn encode_with_prefix<T: Serialize>(head: &[u8], value: &T, bytes: &mut Vec<u8>) -> Result<(), CodecError> {
     let size = options().serialized_size(value).map_err(CodecError::Encode)?;
     bytes.clear();
     bytes.reserve_exact(head.len() + size as usize);
@@ -58,8 +58,9 @@ pub(crate) fn byte_string<S: serde::Serializer>(bytes: &[u8], serializer: S) -> 
 /// Returns the xxh3-128 of the concatenation of `parts`.
 #[must_use]
 #[inline]
-pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
-    // Setting up a streaming hasher costs more than hashing a few hundred bytes.
+pub(crate) fn hash_of_parts(parts: &[&[u8]]) -> u128 {
+    // Copy small inputs into one buffer and hash that. For a few hundred bytes, this is faster than
+    // setting up a streaming hasher.
     let mut joined = [0; 512];
     if parts.iter().map(|part| part.len()).sum::<usize>() > joined.len() {
         let mut hash = Xxh3Default::new();
@@ -78,25 +79,24 @@ pub fn hash_of_parts(parts: &[&[u8]]) -> u128 {
 
 /// Decodes a value from all of `bytes`.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, CodecError> {
-    // bincode ignores its limit when it reads from a slice.
+    // Check the size here, because bincode ignores its size limit when it reads from a slice.
     let is_too_long = bytes.len() as u64 > LIMIT_BYTES;
     let decoded = if is_too_long { Err(bincode::ErrorKind::SizeLimit.into()) } else { options().deserialize(bytes) };
     decoded.map_err(|source| CodecError::Decode { bytes: bytes.len(), source })
 }
 
 /// Decodes a value from the start of `bytes`, and advances `bytes` past it.
-pub fn decode_next<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecError> {
+pub(crate) fn decode_next<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecError> {
     let length = bytes.len();
     options().deserialize_from(bytes).map_err(|source| CodecError::Decode { bytes: length, source })
 }
 
 /// An `f64` represents every integer up to this value exactly. Larger integers are written to JSON
 /// as strings.
-pub const EXACT_MAX: u64 = 1 << 53;
+pub(crate) const EXACT_MAX: u64 = 1 << 53;
 
 /// Returns a user-friendly explanation of why a line couldn't be parsed as a JSON object.
-#[must_use]
-pub fn describe_json_error(error: &serde_json::Error) -> String {
+pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
     match error.classify() {
         // The line is valid JSON of another type, such as an array or a number.
         serde_json::error::Category::Data => "not a JSON object".to_owned(),

@@ -16,9 +16,12 @@ use tempfile::NamedTempFile;
 /// How long to keep retrying a file lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Locks a file to mark its directory as in use. Retries briefly, because a child process inherits
-/// open locks while it is being spawned, and so may still hold a stopped node's lock.
-pub fn lock(file: &File) -> Result<(), TryLockError> {
+/// Locks a file to mark its directory as in use.
+///
+/// If the lock is taken, this retries briefly. A child process holds copies of its parent's locks
+/// while it is being spawned. The lock of a node that has just stopped can therefore linger for a
+/// moment.
+pub(crate) fn lock(file: &File) -> Result<(), TryLockError> {
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match file.try_lock() {
@@ -29,10 +32,10 @@ pub fn lock(file: &File) -> Result<(), TryLockError> {
 }
 
 /// Mode of a file that only its owner may read and write.
-pub const PRIVATE: u32 = 0o600;
+pub(crate) const PRIVATE: u32 = 0o600;
 
 /// Writes `bytes` to a new file. Fails with `AlreadyExists` if the path exists.
-pub fn create(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn create(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
     file.write_all(bytes)?;
     file.sync_all()?;
@@ -40,34 +43,35 @@ pub fn create(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Atomically replaces the file at `path` with `bytes`. With concurrent writers, the last one wins.
-pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut new = NewFile::new(path, mode)?;
     new.write_all(bytes)?;
     new.publish(true)
 }
 
-/// The number of random characters in a temporary file's name, between the final name and the
-/// [`PARTIAL`] suffix.
+/// The number of random characters in a temporary file's name. The name consists of the target
+/// file's name, these characters, and the [`PARTIAL`] suffix.
 const RANDOM_BYTES: usize = 6;
 const PARTIAL: &str = ".raft-tui-partial";
 
 /// A temporary file that is moved to its final path once complete, or deleted if dropped first.
 #[derive(Debug)]
-pub struct NewFile {
+pub(crate) struct NewFile {
     file: NamedTempFile,
     path: PathBuf,
 }
 
 impl NewFile {
     /// Creates a temporary file that will be published at `path`.
-    pub fn new(path: &Path, mode: u32) -> io::Result<Self> {
+    pub(crate) fn new(path: &Path, mode: u32) -> io::Result<Self> {
         let file = tempfile::Builder::new()
             .prefix(path.file_name().unwrap_or_default())
             .rand_bytes(RANDOM_BYTES)
             .suffix(PARTIAL)
             .permissions(Permissions::from_mode(mode))
             .tempfile_in(parent(path))
-            // The original message names the temporary file, which means nothing to the user.
+            // Strip the temporary file's path from the error message, because it means nothing to
+            // the user.
             .map_err(|error| {
                 io::Error::new(error.kind(), error.to_string().split(" at path ").next().unwrap_or_default())
             })?;
@@ -77,9 +81,9 @@ impl NewFile {
         Ok(Self { file, path: path.to_owned() })
     }
 
-    /// Deletes temporary files for `path` whose writers were killed. Errors are ignored, since
-    /// leftovers only waste space.
-    pub fn remove_abandoned(path: &Path) {
+    /// Deletes temporary files that killed processes left behind while writing `path`. Errors are
+    /// ignored, since leftovers only waste space.
+    pub(crate) fn remove_abandoned(path: &Path) {
         let prefix = path.file_name().unwrap_or_default().as_encoded_bytes();
         for entry in fs::read_dir(parent(path)).into_iter().flatten().flatten() {
             let name = entry.file_name();
@@ -93,14 +97,13 @@ impl NewFile {
     }
 
     /// Returns the temporary file, so that its contents can be read back.
-    #[must_use]
-    pub fn as_file(&self) -> &File {
+    pub(crate) fn as_file(&self) -> &File {
         self.file.as_file()
     }
 
     /// Syncs the file and moves it to its final path. Fails with `AlreadyExists` if the path exists
     /// and `overwrite` is false.
-    pub fn publish(self, overwrite: bool) -> io::Result<()> {
+    pub(crate) fn publish(self, overwrite: bool) -> io::Result<()> {
         let Self { file, path } = self;
         file.as_file().sync_all()?;
         if overwrite {
@@ -124,7 +127,7 @@ impl io::Write for NewFile {
 
 /// Rotates a log file to `PATH.1`, `PATH.1` to `PATH.2` and so on, keeping `kept` old files.
 /// Returns a new, empty file at `path`.
-pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
+pub(crate) fn rotate(path: &Path, kept: u32) -> io::Result<File> {
     let numbered = |number: u32| path.with_added_extension(number.to_string());
     for number in (1..kept).rev().filter(|number| numbered(*number).exists()) {
         fs::rename(numbered(number), numbered(number + 1))?;
@@ -135,26 +138,25 @@ pub fn rotate(path: &Path, kept: u32) -> io::Result<File> {
 
 /// Returns the directory for temporary files. An empty `TMPDIR` means `/tmp`, not the working
 /// directory.
-#[must_use]
-pub fn temp_dir() -> PathBuf {
+pub(crate) fn temp_dir() -> PathBuf {
     let dir = std::env::temp_dir();
     if dir.as_os_str().is_empty() { PathBuf::from("/tmp") } else { dir }
 }
 
 /// Makes the creation, renaming and removal of a directory's entries durable.
-pub fn sync_dir(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
 /// Creates a directory and its missing parents with mode 0700, and makes their names durable.
-pub fn create_dir_all(path: &Path) -> io::Result<()> {
+pub(crate) fn create_dir_all(path: &Path) -> io::Result<()> {
     let missing: Vec<_> = path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     missing.into_iter().try_for_each(|created| sync_dir(parent(created)))
 }
 
 /// Checks that `path` is a writable directory, or could be created as one.
-pub fn check_directory(path: &Path) -> io::Result<()> {
+pub(crate) fn check_directory(path: &Path) -> io::Result<()> {
     let existing = path.ancestors().find(|path| path.exists()).unwrap_or_else(|| Path::new("."));
     if !existing.is_dir() {
         return Err(io::Error::new(io::ErrorKind::NotADirectory, format!("{} is not a directory", existing.display())));
@@ -164,8 +166,7 @@ pub fn check_directory(path: &Path) -> io::Result<()> {
 
 /// Follows symbolic links and returns the file that writing to `path` would change. That file need
 /// not exist.
-#[must_use]
-pub fn link_target(path: &Path) -> PathBuf {
+pub(crate) fn link_target(path: &Path) -> PathBuf {
     let follow = |path: &PathBuf| Some(parent(path).join(fs::read_link(path).ok()?));
     // Limit the depth in case the links form a cycle.
     std::iter::successors(Some(path.to_owned()), follow).take(40).last().unwrap_or_default()
@@ -173,22 +174,19 @@ pub fn link_target(path: &Path) -> PathBuf {
 
 /// Returns whether `name` is one that file systems, file managers or archivers create on their own
 /// in arbitrary directories.
-#[must_use]
-pub fn is_system_entry(name: &OsStr) -> bool {
+pub(crate) fn is_system_entry(name: &OsStr) -> bool {
     is_junk_file(name) || ["lost+found", ".snapshot", ".zfs"].iter().any(|known| name == *known)
 }
 
 /// Returns whether this is a junk file from a file manager, an archiver or NFS, which is safe to
 /// delete.
-#[must_use]
-pub fn is_junk_file(name: &OsStr) -> bool {
+pub(crate) fn is_junk_file(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     [".DS_Store", "Thumbs.db", "desktop.ini", ".directory"].contains(&&*name)
         || ["._", ".nfs", ".fuse_hidden"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns the directory that contains `path`, or `.` for a bare file name.
-#[must_use]
-pub fn parent(path: &Path) -> &Path {
+pub(crate) fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
 }

@@ -18,7 +18,7 @@ use super::units::exact_size;
 /// The maximum size of one kind of input. `docs/reference/limits.md` lists them.
 #[derive(Clone, Copy, Debug)]
 pub struct InputLimit {
-    /// The kind of input, as error messages name it.
+    /// The name of this kind of input in error messages.
     pub name: &'static str,
     pub bytes: u64,
 }
@@ -27,17 +27,18 @@ pub const SETTINGS: InputLimit = InputLimit { name: "settings, theme, drill or s
 pub const CREDENTIALS: InputLimit = InputLimit { name: "certificate, key, token or password file", bytes: 4 << 20 };
 pub const SCRIPT: InputLimit = InputLimit { name: "script", bytes: 64 << 20 };
 pub const RECORDING: InputLimit = InputLimit { name: "recording", bytes: 1 << 30 };
-/// The limit for a command line, which fits the largest key and value with every byte escaped.
+/// The size limit for one line of console commands. It is large enough for the longest key and
+/// value, even with every byte escaped.
 pub const COMMAND_LINE: InputLimit = InputLimit { name: "line of commands", bytes: 1 << 20 };
 pub const TRACE_LINE: InputLimit = InputLimit { name: "trace line", bytes: 16 << 20 };
 
-/// The maximum number of bytes to skip after an overlong line. If no newline is found by then, the
-/// input is treated as ended.
-pub const SKIP_BYTES_MAX: u64 = 64 << 20;
+/// When a line is too long, the rest of it is skipped, up to this many bytes. If there is still no
+/// newline, the input is treated as ended.
+pub(crate) const SKIP_BYTES_MAX: u64 = 64 << 20;
 
 impl InputLimit {
     /// Fails if `bytes` exceeds the limit.
-    pub fn check(self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn check(self, bytes: u64) -> io::Result<()> {
         if bytes <= self.bytes {
             return Ok(());
         }
@@ -47,18 +48,17 @@ impl InputLimit {
 }
 
 /// Returns whether `path` is `-`, which means standard input or output.
-#[must_use]
-pub fn is_stdio(path: &Path) -> bool {
+pub(crate) fn is_stdio(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
 /// Opens a file or standard input.
-pub fn open(path: &Path) -> io::Result<File> {
+pub(crate) fn open(path: &Path) -> io::Result<File> {
     if is_stdio(path) { Ok(io::stdin().as_fd().try_clone_to_owned()?.into()) } else { File::open(path) }
 }
 
 /// Appends the rest of a file to `bytes`. A regular file that is too large fails before it is read.
-pub fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+pub(crate) fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Result<Vec<u8>> {
     let meta = file.metadata()?;
     if meta.is_file() {
         limit.check(meta.len())?;
@@ -71,7 +71,7 @@ pub fn read_rest(file: &File, limit: InputLimit, mut bytes: Vec<u8>) -> io::Resu
 
 /// Calls `read`, or returns the cached content if `path` is a pipe that was already read. A pipe
 /// can be read only once, but the program reloads certificates, tokens and themes while it runs.
-pub fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
+pub(crate) fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>, E>) -> Result<Vec<u8>, E> {
     static CONTENTS: Mutex<BTreeMap<(u64, u64), Vec<u8>>> = Mutex::new(BTreeMap::new());
     let pipe = fs::metadata(path).ok().filter(|meta| meta.file_type().is_fifo());
     let id = if is_stdio(path) { Some((0, 0)) } else { pipe.map(|meta| (meta.dev(), meta.ino())) };
@@ -87,12 +87,12 @@ pub fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<Vec<u8>,
 }
 
 /// Reads a whole file and [`normalize`]s it.
-pub fn read(path: &Path, limit: InputLimit) -> io::Result<Vec<u8>> {
+pub(crate) fn read(path: &Path, limit: InputLimit) -> io::Result<Vec<u8>> {
     read_caching_pipes(path, || read_rest(&open(path)?, limit, Vec::new()).map(normalize))
 }
 
 /// Reads a whole text file.
-pub fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
+pub(crate) fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
     into_text(read(path, limit)?)
 }
 
@@ -108,8 +108,7 @@ fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
 
 /// Normalizes text saved by various editors and shells: converts UTF-16 to UTF-8, strips a byte
 /// order mark, and converts CR-only line endings to LF.
-#[must_use]
-pub fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
+pub(crate) fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
     if let (Some(decode), (units, [])) = (utf16_decoder(&bytes), bytes.as_chunks())
         && let Ok(text) = char::decode_utf16(units.iter().copied().map(decode)).collect::<Result<String, _>>()
     {
@@ -128,8 +127,8 @@ fn invalid(message: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message.into())
 }
 
-/// Converts the content of a file to text, or names the first line that is not UTF-8.
-pub fn into_text(bytes: Vec<u8>) -> io::Result<String> {
+/// Decodes a file's contents as UTF-8. The error gives the number of the first invalid line.
+pub(crate) fn into_text(bytes: Vec<u8>) -> io::Result<String> {
     String::from_utf8(bytes).map_err(|error| {
         let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
         invalid(format!("line {line} is not UTF-8 text; save the file as UTF-8"))
@@ -138,7 +137,7 @@ pub fn into_text(bytes: Vec<u8>) -> io::Result<String> {
 
 /// Validates one input line and returns it without its line ending. `number` is the line number.
 /// The caller must read up to `limit.bytes + 1` bytes, so that an overlong line is detectable.
-pub fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[u8]> {
+pub(crate) fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[u8]> {
     limit.check(bytes.strip_suffix(b"\n").unwrap_or(bytes).len() as u64)?;
     let line = bytes.strip_prefix(BOM).unwrap_or(bytes).trim_ascii_end();
     if number == 1 && utf16_decoder(bytes).is_some() {
@@ -152,7 +151,7 @@ pub fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[
 
 /// Reads the next line into `bytes`, for [`check_line`]. Returns false at the end of the input.
 /// If `bytes` still holds the start of an overlong line, the rest of that line is skipped first.
-pub fn next_line(input: &mut impl BufRead, bytes: &mut Vec<u8>, limit: InputLimit) -> io::Result<bool> {
+pub(crate) fn next_line(input: &mut impl BufRead, bytes: &mut Vec<u8>, limit: InputLimit) -> io::Result<bool> {
     if bytes.len() as u64 > limit.bytes && !bytes.ends_with(b"\n") {
         let skipped = input.take(SKIP_BYTES_MAX).skip_until(b'\n')?;
         if skipped as u64 == SKIP_BYTES_MAX {

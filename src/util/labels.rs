@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// The bit that is set in node IDs that may have a display name.
-pub const LABELED: u64 = 1 << 63;
+/// Only node IDs with this bit set can have a display name.
+pub(crate) const LABELED: u64 = 1 << 63;
 
 /// The maximum number of display names, which bounds memory use if a server keeps reporting new
 /// members. IDs beyond the limit print as numbers.
@@ -19,7 +19,7 @@ const LABELS_MAX: usize = 1 << 16;
 static LABELS: RwLock<BTreeMap<u64, Arc<str>>> = RwLock::new(BTreeMap::new());
 
 /// Sets or changes the display name of an ID. The caller must sanitize the name.
-pub fn set(id: u64, name: &str) {
+pub(crate) fn set(id: u64, name: &str) {
     if id & LABELED == 0 || get(id).is_some_and(|known| &*known == name) {
         return;
     }
@@ -30,18 +30,16 @@ pub fn set(id: u64, name: &str) {
 }
 
 /// Returns the display name of an ID, if it has one.
-#[must_use]
-pub fn get(id: u64) -> Option<Arc<str>> {
+pub(crate) fn get(id: u64) -> Option<Arc<str>> {
     if id & LABELED == 0 {
         return None;
     }
     LABELS.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
 }
 
-/// Returns the ID with this name. If a member was replaced under the same name, returns the higher
-/// ID, which is the successor's.
-#[must_use]
-pub fn find(name: &str) -> Option<u64> {
+/// Returns the node ID that has this display name. A replaced member and its replacement may share
+/// a name. In that case, returns the replacement's ID, which is the higher one.
+pub(crate) fn find(name: &str) -> Option<u64> {
     LABELS
         .read()
         .unwrap_or_else(PoisonError::into_inner)
@@ -51,6 +49,6 @@ pub fn find(name: &str) -> Option<u64> {
 }
 
 /// Clears all names, so that members of the previous cluster aren't confused with the next one's.
-pub fn clear() {
+pub(crate) fn clear() {
     LABELS.write().unwrap_or_else(PoisonError::into_inner).clear();
 }

@@ -21,21 +21,20 @@ mod chosen {
     }
 
     /// Returns whether the named mutant is enabled.
-    #[must_use]
-    pub fn on(name: &str) -> bool {
+    pub(crate) fn on(name: &str) -> bool {
         let chosen = CHOSEN.load(Ordering::Relaxed);
-        // This runs in hot loops. The low byte of `chosen` is the length of the enabled mutant's name,
-        // so comparing that first usually avoids hashing.
+        // This function is called in hot loops, so avoid hashing `name` if possible. The low byte
+        // of `chosen` holds the length of the enabled mutant's name. Compare the lengths first.
         chosen as u8 == name.len() as u8 && chosen == key(name)
     }
 
     /// Enables one mutant for the whole process, or disables all with `None`.
-    pub fn choose(name: Option<&str>) {
+    pub(crate) fn choose(name: Option<&str>) {
         CHOSEN.store(name.map_or(0, key), Ordering::Relaxed);
     }
 
-    /// Enables the mutant named in the environment, if any, so that all processes of a cluster
-    /// agree.
+    /// Enables the mutant (deliberate bug) named by the environment variable `VARIANT`, if it is
+    /// set. This lets all processes of a cluster run the same mutant.
     pub fn choose_by_environment() {
         if let Ok(name) = std::env::var(VARIANT) {
             choose(Some(&name));
@@ -44,19 +43,21 @@ mod chosen {
 }
 
 #[cfg(feature = "mutants")]
-pub use chosen::{VARIANT, choose, choose_by_environment, on};
+pub use chosen::{VARIANT, choose_by_environment};
+#[cfg(feature = "mutants")]
+pub(crate) use chosen::{choose, on};
 
 /// Always returns `false`, because mutants are compiled out without the `mutants` feature.
 #[cfg(not(feature = "mutants"))]
-#[must_use]
-pub const fn on(_name: &str) -> bool {
+pub(crate) const fn on(_name: &str) -> bool {
     false
 }
 
-/// Evaluates the correct expression, or the broken one if the named mutant is enabled.
+/// `mutant!(name, correct, broken)` evaluates `correct`. If the mutant (deliberate bug) `name` is
+/// enabled, it evaluates `broken` instead.
 ///
-/// Without a third argument, the mutant skips the statement. If the correct expression is `()`, the
-/// mutant adds a statement.
+/// For a bug that skips a statement, omit `broken`. For a bug that adds a statement, pass `()` as
+/// `correct`.
 macro_rules! mutant {
     ($name:literal, $correct:expr $(,)?) => {
         if !$crate::util::mutants::on($name) {

@@ -1,4 +1,4 @@
-//! Opens the destinations that users name. The path `-` is standard output.
+//! Opens the output files that users specify. The path `-` means standard output.
 
 use std::fs::File;
 use std::io;
@@ -7,20 +7,19 @@ use std::path::Path;
 
 use super::input::is_stdio;
 
-/// Returns whether `path` is standard output, a pipe or a device, which must not be replaced by a
-/// regular file.
-#[must_use]
-pub fn is_stream(path: &Path) -> bool {
+/// Returns whether `path` is standard output, a pipe or a device. Such a path must be written to
+/// directly, not replaced by a regular file.
+pub(crate) fn is_stream(path: &Path) -> bool {
     is_stdout(path) || path.metadata().is_ok_and(|meta| !meta.is_file() && !meta.is_dir())
 }
 
 /// Returns whether `path` refers to standard output.
-#[must_use]
-pub fn is_stdout(path: &Path) -> bool {
+pub(crate) fn is_stdout(path: &Path) -> bool {
     is_stdio(path) || path == Path::new("/dev/stdout")
 }
 
-/// Creates or truncates a file, or opens a stream.
-pub fn create(path: &Path) -> io::Result<File> {
+/// Opens `path` for writing, creating or truncating the file. `-` and `/dev/stdout` mean standard
+/// output.
+pub(crate) fn create(path: &Path) -> io::Result<File> {
     if is_stdout(path) { Ok(io::stdout().as_fd().try_clone_to_owned()?.into()) } else { File::create(path) }
 }

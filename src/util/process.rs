@@ -6,26 +6,27 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process_group, setrlimit};
 
-/// A shell script that kills its process group when its standard input closes, which happens when
-/// this process dies. The script ignores SIGHUP, which the kernel sends to an orphaned group that
-/// has a stopped member.
+/// A shell script that waits for its standard input to close, and then kills its process group. The
+/// input closes when the parent process dies.
+///
+/// At that moment, the kernel sends SIGHUP to the group if any process in it is stopped. The script
+/// ignores SIGHUP so that it survives to kill the group.
 const WATCHDOG: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
 
-/// A process group whose members are all killed when this value is dropped or this process dies,
-/// even by SIGKILL.
+/// A group of child processes. They are all killed when this value is dropped, or when the current
+/// process dies (even by SIGKILL).
 #[derive(Debug)]
-pub struct ProcessGroup(Child);
+pub(crate) struct ProcessGroup(Child);
 
 impl ProcessGroup {
-    pub fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let mut watchdog = Command::new("/bin/sh");
         watchdog.args(["-c", WATCHDOG]).process_group(0);
         watchdog.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Self)
     }
 
     /// Returns the group ID to pass to `Command::process_group`.
-    #[must_use]
-    pub fn id(&self) -> i32 {
+    pub(crate) fn id(&self) -> i32 {
         self.0.id().cast_signed()
     }
 }
@@ -38,8 +39,8 @@ impl Drop for ProcessGroup {
     }
 }
 
-/// The soft limits to try, in order. macOS reports an unlimited hard limit, but some versions
-/// reject a soft limit above 10,240.
+/// The values to try, in order, when raising the soft limit on open files. Some macOS versions
+/// reject a value above 10,240, even though they report no hard limit.
 const OPEN_FILE_LIMITS: [u64; 2] = [65_536, 10_240];
 
 /// Raises the soft limit on open files as far as permitted, and returns the resulting limit.

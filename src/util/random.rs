@@ -19,7 +19,6 @@ pub fn bytes<const N: usize>() -> [u8; N] {
 ///
 /// # Panics
 /// Panics under the same condition as [`bytes`].
-#[must_use]
-pub fn id() -> u128 {
+pub(crate) fn id() -> u128 {
     u128::from_le_bytes(bytes())
 }

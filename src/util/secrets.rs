@@ -19,7 +19,7 @@ use super::input;
 
 /// An error from opening or reading a secret file.
 #[derive(Debug)]
-pub enum SecretFileError {
+pub(crate) enum SecretFileError {
     /// The file cannot be opened or read.
     Io(io::Error),
     /// The file's type, owner or permissions are unsafe. The message includes a remedy, and is
@@ -37,7 +37,7 @@ impl From<io::Error> for SecretFileError {
 }
 
 /// Opens a secret file and checks its type, owner and permissions.
-pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, SecretFileError> {
+pub(crate) fn open(path: &Path, options: &mut OpenOptions) -> Result<File, SecretFileError> {
     // Opening a pipe must not wait for a writer.
     let file = options.custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path)?;
     let meta = file.metadata()?;
@@ -58,7 +58,7 @@ pub fn open(path: &Path, options: &mut OpenOptions) -> Result<File, SecretFileEr
 }
 
 /// Reads a secret from a file or standard input.
-pub fn read(path: &Path) -> Result<Vec<u8>, SecretFileError> {
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, SecretFileError> {
     input::read_caching_pipes(path, || {
         let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };
         Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))

@@ -6,8 +6,7 @@ use super::text::{nearest, sanitize_str};
 
 /// Converts a TOML error to a 1-based line number and a user-friendly message. `example` returns a
 /// valid example line for the named setting, or a generic one if the name is empty.
-#[must_use]
-pub fn describe_toml_error(
+pub(crate) fn describe_toml_error(
     text: &str,
     error: &toml::de::Error,
     example: impl Fn(&str) -> Option<String>,
@@ -24,7 +23,8 @@ pub fn describe_toml_error(
     {
         return (line, sanitize_str(&format!("`{key}` has typographic quotes: use straight ones, \"like this\"")));
     }
-    // Extract the names from the parser's message, which puts them in backticks.
+    // The TOML parser's message puts the offending name and the expected names in backticks.
+    // Extract them.
     let message = error.message().replace('\n', " ");
     let (found, expected) = message.split_once(", expected ").unwrap_or((&message, ""));
     let quoted = |text: &str| text.split('`').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>();
@@ -68,27 +68,27 @@ pub(crate) fn config_dir(env_var: impl Fn(&str) -> Option<String>) -> Option<Pat
 
 /// A path from a settings file.
 #[derive(Debug)]
-pub struct ResolvedPath {
+pub(crate) struct ResolvedPath {
     pub path: PathBuf,
-    /// A warning, set if the path was resolved against the working directory (the behavior of
-    /// release 0.1).
+    /// A warning for the user if `path` is relative to the working directory instead of the
+    /// settings file. That fallback exists for compatibility with release 0.1.
     pub warning: Option<String>,
 }
 
 /// Expands `~/`, and resolves a relative path against the settings file's directory. Falls back to
 /// the working directory if the path exists only there.
-#[must_use]
-pub fn resolve_path(file: &Path, written: &Path) -> ResolvedPath {
+pub(crate) fn resolve_path(file: &Path, written: &Path) -> ResolvedPath {
     resolve_path_unless(file, written, |resolved| written.exists() && !resolved.exists())
 }
 
-/// Like [`resolve_path`], but falls back to the working directory if `is_in_use` returns `true` for
-/// the resolved path.
-#[must_use]
-pub fn resolve_path_unless(file: &Path, written: &Path, is_in_use: impl Fn(&Path) -> bool) -> ResolvedPath {
+/// Like [`resolve_path`], but the caller decides when to fall back. `is_in_use` is called with the
+/// resolved path. If it returns `true`, `written` is taken as relative to the working directory
+/// instead.
+pub(crate) fn resolve_path_unless(file: &Path, written: &Path, is_in_use: impl Fn(&Path) -> bool) -> ResolvedPath {
     let path = match (written.strip_prefix("~"), std::env::home_dir()) {
         (Ok(rest), Some(home)) => home.join(rest),
-        // Settings from a pipe have no directory.
+        // Leave the path unchanged if it is `-`, or if the settings came from a pipe or device.
+        // Such a source has no directory to resolve paths against.
         _ if super::input::is_stdio(written)
             || !file.is_file()
             || (file.starts_with("/dev") && !file.starts_with("/dev/shm")) =>

@@ -1,7 +1,8 @@
 //! Listens for signals that ask the program to terminate.
 //!
-//! If SIGHUP was ignored at startup, as under `nohup`, it stays ignored. Other signals are always
-//! handled: shells start background jobs with SIGINT ignored, but sending one is still deliberate.
+//! If SIGHUP was ignored at startup, as under `nohup`, it stays ignored. Other signals are handled
+//! even if they were ignored at startup. For example, shells start background jobs with SIGINT
+//! ignored, but a user who sends SIGINT to such a job still wants it to stop.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,7 +13,7 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
 /// The signals that terminate an ordinary command.
-pub const TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
+pub(crate) const TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
     (SignalKind::hangup(), "SIGHUP"),
@@ -21,12 +22,12 @@ pub const TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
 
 /// The signals that terminate a service. SIGHUP is excluded, so that the service keeps running when
 /// its terminal closes.
-pub const SERVICE_TERMINATION_SIGNALS: &[(SignalKind, &str)] =
+pub(crate) const SERVICE_TERMINATION_SIGNALS: &[(SignalKind, &str)] =
     &[(SignalKind::interrupt(), "SIGINT"), (SignalKind::terminate(), "SIGTERM"), (SignalKind::quit(), "SIGQUIT")];
 
 /// The termination signals that a full-screen program catches, so that it can restore the terminal
 /// before exiting.
-pub const TUI_TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
+pub(crate) const TUI_TERMINATION_SIGNALS: &[(SignalKind, &str)] = &[
     (SignalKind::interrupt(), "SIGINT"),
     (SignalKind::terminate(), "SIGTERM"),
     (SignalKind::hangup(), "SIGHUP"),
@@ -57,14 +58,14 @@ pub struct Signals(Vec<(unix::Signal, &'static str)>);
 
 impl Signals {
     /// Starts listening for the given signals. Must be called within a Tokio runtime.
-    pub fn listen(kinds: &[(SignalKind, &'static str)]) -> io::Result<Self> {
+    pub(crate) fn listen(kinds: &[(SignalKind, &'static str)]) -> io::Result<Self> {
         let listeners = kinds.iter().filter(|(kind, _)| *kind != SignalKind::hangup() || !ignores_hangup());
         let listeners = listeners.map(|(kind, name)| Ok((signal(*kind)?, *name)));
         listeners.collect::<io::Result<_>>().map(Self)
     }
 
     /// Waits for the next signal and returns its name.
-    pub async fn next(&mut self) -> &'static str {
+    pub(crate) async fn next(&mut self) -> &'static str {
         poll_fn(|context| {
             let poll_signal = |(signal, name): &mut (unix::Signal, &'static str)| match signal.poll_recv(context) {
                 Poll::Ready(Some(())) => Some(*name),
@@ -79,9 +80,8 @@ impl Signals {
 /// Returns whether this process ignores SIGHUP.
 pub fn ignores_hangup() -> bool {
     let Ok(status) = std::fs::read_to_string("/proc/self/status") else {
-        // macOS has no `/proc`. A child inherits ignored signals, so a shell that sends itself SIGHUP
-        // survives only if
-        // SIGHUP is ignored.
+        // macOS has no `/proc`, so test with a child shell that sends itself SIGHUP. The child
+        // inherits ignored signals, so it survives only if this process ignores SIGHUP.
         let mut probe = Command::new("/bin/sh");
         probe.args(["-c", "kill -HUP $$"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         return probe.status().is_ok_and(|status| status.success());

@@ -27,11 +27,10 @@ use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// The UTF-8 byte order mark, which some editors put at the start of a file.
-pub const BOM: &[u8] = "\u{feff}".as_bytes();
+pub(crate) const BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Strips a leading byte order mark, if there is one.
-#[must_use]
-pub fn without_bom(text: &str) -> &str {
+pub(crate) fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
 
@@ -42,12 +41,11 @@ const COMBINING_MAX: usize = 4;
 /// doesn't implement `Display`, so it can't be printed unsanitized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Untrusted(Bytes);
+pub(crate) struct Untrusted(Bytes);
 
 impl Untrusted {
     /// Returns the full content, escaped for display on a terminal.
-    #[must_use]
-    pub fn display(&self) -> String {
+    pub(crate) fn display(&self) -> String {
         sanitize(&self.0)
     }
 
@@ -55,8 +53,7 @@ impl Untrusted {
     /// with the number of omitted bytes.
     ///
     /// Never splits an escape or a grapheme. Uses a plain `…` if the count doesn't fit.
-    #[must_use]
-    pub fn display_max(&self, cells: usize) -> String {
+    pub(crate) fn display_max(&self, cells: usize) -> String {
         let (whole, used) = escape_prefix(&self.0, Escapes::Plain, cells);
         if used == self.0.len() {
             return whole;
@@ -69,17 +66,6 @@ impl Untrusted {
         let (mut shown, used) = escape_prefix(&self.0, Escapes::Plain, cells - reserve);
         shown.push_str(&truncation_marker(self.0.len() - used));
         shown
-    }
-
-    /// Returns the unescaped length in bytes.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
     }
 }
 
@@ -120,8 +106,7 @@ impl From<&[u8]> for Untrusted {
 }
 
 /// Escapes `bytes` for display on a terminal.
-#[must_use]
-pub fn sanitize(bytes: &[u8]) -> String {
+pub(crate) fn sanitize(bytes: &[u8]) -> String {
     // Fast path: nearly all displayed text is plain ASCII.
     if bytes.iter().all(|&b| (0x20..0x7f).contains(&b) && b != b'\\')
         && let Ok(text) = str::from_utf8(bytes)
@@ -132,8 +117,7 @@ pub fn sanitize(bytes: &[u8]) -> String {
 }
 
 /// Escapes `text` for display on a terminal.
-#[must_use]
-pub fn sanitize_str(text: &str) -> String {
+pub(crate) fn sanitize_str(text: &str) -> String {
     sanitize(text.as_bytes())
 }
 
@@ -146,14 +130,12 @@ pub fn is_safe(text: &str) -> bool {
 
 /// Escapes `text` only if it contains unsafe characters. Use this for text that may already be
 /// escaped, to avoid escaping it twice.
-#[must_use]
-pub fn safe(text: &str) -> String {
+pub(crate) fn safe(text: &str) -> String {
     if is_safe(text) { text.to_owned() } else { sanitize_str(text) }
 }
 
 /// Escapes text for use in HTML or XML, including double-quoted attributes.
-#[must_use]
-pub fn escape_markup(text: &str) -> String {
+pub(crate) fn escape_markup(text: &str) -> String {
     let mut safe = String::new();
     for c in text.chars() {
         match c {
@@ -176,8 +158,7 @@ pub fn width(text: &str) -> usize {
 }
 
 /// Truncates already sanitized text to `cells` terminal cells, ending with `…` if it was too long.
-#[must_use]
-pub fn clip(text: &str, cells: usize) -> String {
+pub(crate) fn clip(text: &str, cells: usize) -> String {
     let fits = graphemes_within(text, cells);
     let available = cells.saturating_sub(1);
     if fits == text.len() {
@@ -192,8 +173,7 @@ pub fn clip(text: &str, cells: usize) -> String {
 
 /// Suggests the candidate closest to `word`, allowing up to two typos or a prefix match. Case is
 /// ignored.
-#[must_use]
-pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let word: String = word.chars().take(64).flat_map(char::to_lowercase).collect();
     let close = |candidate: &&&'a str| {
         let other = candidate.to_lowercase();
@@ -207,7 +187,7 @@ pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
 
 /// The escape style used by [`escape_prefix`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Escapes {
+pub(crate) enum Escapes {
     /// Uses numeric escapes and leaves quotes unchanged.
     Plain,
     /// For double-quoted words: also escapes `"`, and uses `\n`, `\t`, `\r` and `\0`.
@@ -216,13 +196,14 @@ pub enum Escapes {
 
 /// Escapes the longest prefix of `bytes` that fits in `cells` terminal cells. Returns the text and
 /// the number of input bytes consumed.
-#[must_use]
-pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, usize) {
+pub(crate) fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, usize) {
     let mut out = String::with_capacity(bytes.len().min(cells.saturating_mul(2)).min(1 << 16));
-    // The (output, input) lengths at which the text can be cut without splitting an escape.
+    // The points at which the text can be cut without splitting an escape sequence, as `(output
+    // length, input length)`.
     let mut cuts = Vec::new();
     let bounded = cells != usize::MAX;
-    // A grapheme can be narrower than the sum of its characters, so scan past the limit.
+    // The loop sums character widths, which overestimates the width of some graphemes. So scan well
+    // past `cells`, and trim the result afterwards.
     let scan_limit = cells.saturating_mul(4).saturating_add(16);
     let mut seen = 0_usize;
     let mut used = 0;
@@ -239,7 +220,8 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
                 out.push(c);
                 seen += c.width().unwrap_or(0).max(1);
             } else {
-                // A combining character after an escape has no base, so it must be escaped too.
+                // A combining character that comes next would attach to this escape sequence.
+                // Setting the count to its maximum makes that character get escaped too.
                 combining = COMBINING_MAX;
                 push_escape(&mut out, c, escapes);
                 seen += out.len() - before;
@@ -272,7 +254,8 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
     if boundary == out.len() {
         return (out, used);
     }
-    // The grapheme boundary may fall inside an escape, so back up to the start of that escape.
+    // Cutting at `boundary` could split an escape sequence. In that case, cut before the sequence
+    // instead.
     let last = cuts.partition_point(|(end, _)| *end <= boundary).checked_sub(1);
     let (end, input) = last.and_then(|last| cuts.get(last)).copied().unwrap_or((0, 0));
     out.truncate(end);
@@ -281,14 +264,12 @@ pub fn escape_prefix(bytes: &[u8], escapes: Escapes, cells: usize) -> (String, u
 
 /// Returns the `…(+n)` suffix that stands for `bytes` omitted bytes. Escaping ensures that
 /// untrusted text cannot imitate this suffix.
-#[must_use]
-pub fn truncation_marker(bytes: usize) -> String {
+pub(crate) fn truncation_marker(bytes: usize) -> String {
     format!("…(+{bytes})")
 }
 
 /// Formats a Unix timestamp as RFC 3339 in UTC: `2026-11-22T16:00:00.123Z`.
-#[must_use]
-pub fn utc(since: Duration) -> String {
+pub(crate) fn utc(since: Duration) -> String {
     let at = time::UtcDateTime::UNIX_EPOCH.saturating_add(since.try_into().unwrap_or(time::Duration::MAX));
     let year = at.year();
     let month = u8::from(at.month());
@@ -356,28 +337,24 @@ fn is_visible(c: char) -> bool {
 }
 
 /// Quotes a word for the shell if necessary. For example, `n3>n2` would otherwise be a redirection.
-#[must_use]
-pub fn shell_word(word: &str) -> String {
+pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// Quotes a path for the shell. A leading `-` gets a `./` prefix so that it isn't read as a flag.
-#[must_use]
-pub fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
+pub(crate) fn shell_path(path: impl AsRef<std::ffi::OsStr>) -> String {
     let path = path.as_ref().to_string_lossy();
     if path.len() > 1 && path.starts_with('-') { shell_word(&format!("./{path}")) } else { shell_word(&path) }
 }
 
 /// Like [`shell_path`], for a command that may be run in another directory.
-#[must_use]
-pub fn absolute_shell_path(path: &std::path::Path) -> String {
+pub(crate) fn absolute_shell_path(path: &std::path::Path) -> String {
     shell_path(std::path::absolute(path).as_deref().unwrap_or(path))
 }
 
 /// Aligns rows of cells in columns that are two spaces apart.
-#[must_use]
-pub fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
+pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let widths: [usize; N] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
     let padded = |(cell, cells): (&String, usize)| cell.clone() + &" ".repeat(cells + 2 - width(cell));
     rows.iter().map(|row| row.iter().zip(widths).map(padded).collect::<String>().trim_end().to_owned()).collect()

@@ -35,14 +35,12 @@ pub fn exact_duration(us: u64) -> String {
 }
 
 /// Formats a duration rounded down to whole seconds: `0s`, `12s`, `3m05s`.
-#[must_use]
-pub fn seconds(us: u64) -> String {
+pub(crate) fn seconds(us: u64) -> String {
     if us < SECOND { String::from("0s") } else { duration(us / SECOND * SECOND) }
 }
 
 /// Formats an age in tenths of a second below ten seconds, and in whole seconds above that.
-#[must_use]
-pub fn age(us: u64) -> String {
+pub(crate) fn age(us: u64) -> String {
     if us < 10 * SECOND { format!("{:.1}s", us as f64 / 1e6) } else { seconds(us) }
 }
 
@@ -63,8 +61,7 @@ pub fn clock(us: u64) -> String {
 }
 
 /// Formats a time as minutes and seconds: `09:58`.
-#[must_use]
-pub fn minutes(us: u64) -> String {
+pub(crate) fn minutes(us: u64) -> String {
     format!("{:02}:{:02}", us / MINUTE, us / SECOND % 60)
 }
 
@@ -103,20 +100,17 @@ pub fn rate(per_second: f32) -> String {
 }
 
 /// Returns `done` as a percentage of `total`, rounded down, or 100 if `total` is zero.
-#[must_use]
-pub fn percent(done: u64, total: u64) -> u64 {
+pub(crate) fn percent(done: u64, total: u64) -> u64 {
     if total == 0 { 100 } else { (u128::from(done) * 100 / u128::from(total)) as u64 }
 }
 
 /// Formats a count with a singular or plural noun: `1 node`, `2 nodes`.
-#[must_use]
-pub fn counted(count: usize, singular: &str, plural: &str) -> String {
+pub(crate) fn counted(count: usize, singular: &str, plural: &str) -> String {
     format!("{count} {}", if count == 1 { singular } else { plural })
 }
 
 /// Formats a number of safety checks: `8,412 checks`.
-#[must_use]
-pub fn checks(count: u64) -> String {
+pub(crate) fn checks(count: u64) -> String {
     format!("{} {}", grouped(count), if count == 1 { "check" } else { "checks" })
 }
 
@@ -135,14 +129,12 @@ pub fn grouped(number: u64) -> String {
 }
 
 /// Formats an optional value, using a dash for `None`.
-#[must_use]
-pub fn or_dash(value: Option<impl ToString>) -> String {
+pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| String::from("–"), |value| value.to_string())
 }
 
 /// Formats a count in at most five characters: `99999`, `123k`, `45M`.
-#[must_use]
-pub fn short_count(count: u64) -> String {
+pub(crate) fn short_count(count: u64) -> String {
     match count {
         0..100_000 => count.to_string(),
         100_000..10_000_000 => format!("{}k", count / 1_000),

@@ -13,7 +13,7 @@ use crate::util::codec::{EXACT_MAX, base64, from_base64};
 use crate::util::text::{sanitize_str, without_bom};
 
 /// The first line of a history, which gives the format version.
-pub const HEADER: &str = r#"{"e":"start","version":1}"#;
+pub(crate) const HEADER: &str = r#"{"e":"start","version":1}"#;
 
 /// The maximum number of characters of a line that an error message quotes.
 const EXCERPT_CHARS: usize = 80;
@@ -84,8 +84,7 @@ fn signed(number: i64) -> Value {
 }
 
 /// Converts bytes to a JSON string if they are UTF-8, and to `{"b64":"…"}` otherwise.
-#[must_use]
-pub fn text(bytes: &Bytes) -> Value {
+pub(crate) fn text(bytes: &Bytes) -> Value {
     match str::from_utf8(bytes) {
         Ok(text) => text.into(),
         Err(_) => json!({"b64": base64(bytes)}),
@@ -97,8 +96,7 @@ fn text_or_null(bytes: Option<&Bytes>) -> Value {
 }
 
 /// Formats a record as one line of JSON, without a trailing newline.
-#[must_use]
-pub fn line(record: &HistoryRecord) -> String {
+pub(crate) fn line(record: &HistoryRecord) -> String {
     let op = number(record.op);
     let t = number(record.t_ns);
     let base = Fields {
@@ -140,7 +138,7 @@ pub fn line(record: &HistoryRecord) -> String {
         HistoryEvent::Fail { reason } => Fields { e: "fail", why: Some(reason), ..base },
         HistoryEvent::Info { reason } => Fields { why: Some(reason), ..base },
     };
-    // Serializing strings and numbers under string keys cannot fail.
+    // Serialization cannot fail, since all keys are strings and all values are plain JSON.
     serde_json::to_string(&fields).unwrap_or_default()
 }
 
@@ -186,7 +184,7 @@ fn parse_result(fields: &Value) -> Option<CallResult> {
     }
 }
 
-pub fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
+pub(crate) fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
     let fields: Value = serde_json::from_str(without_bom(line)).map_err(|_| InvalidRecord::Json(excerpt(line)))?;
     if !fields.is_object() {
         return Err(InvalidRecord::Json(excerpt(line)));

@@ -16,7 +16,8 @@ mod recorder;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use line::{HEADER, InvalidHistory, InvalidRecord, line, parse, read, text};
+pub(crate) use line::{HEADER, line, parse, text};
+pub use line::{InvalidHistory, InvalidRecord, read};
 pub use recorder::Recorder;
 
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
@@ -87,8 +88,7 @@ pub enum Call {
 
 impl Call {
     /// Splits a command into its key and the operation on that key.
-    #[must_use]
-    pub fn from_command(command: &KvCommand) -> (Bytes, Self) {
+    pub(crate) fn from_command(command: &KvCommand) -> (Bytes, Self) {
         match command.clone() {
             KvCommand::Set { key, value } => (key, Self::Set(value)),
             KvCommand::Delete { key } => (key, Self::Del),
@@ -99,8 +99,7 @@ impl Call {
 
     /// Splits a query into its key and the operation on that key. Returns `None` for LIST, which
     /// reads many keys.
-    #[must_use]
-    pub fn from_query(query: &KvQuery) -> Option<(Bytes, Self)> {
+    pub(crate) fn from_query(query: &KvQuery) -> Option<(Bytes, Self)> {
         match query {
             KvQuery::Get { key } => Some((key.clone(), Self::Get)),
             KvQuery::List { .. } => None,
@@ -108,8 +107,7 @@ impl Call {
     }
 
     /// Encodes the operation as a command or query of the key-value store.
-    #[must_use]
-    pub fn encode(self, key: Bytes) -> EncodedCall {
+    pub(crate) fn encode(self, key: Bytes) -> EncodedCall {
         EncodedCall::Command(match self {
             Self::Get => return EncodedCall::Query(KvQuery::Get { key }.encode()),
             Self::Set(value) => KvCommand::Set { key, value }.encode(),
@@ -120,8 +118,7 @@ impl Call {
     }
 
     /// Returns the operation's name in the history format.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::Get => "get",
             Self::Set(_) => "set",
@@ -134,7 +131,7 @@ impl Call {
 
 /// An operation encoded for the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EncodedCall {
+pub(crate) enum EncodedCall {
     Command(Bytes),
     Query(Bytes),
 }
@@ -149,15 +146,14 @@ pub enum CallResult {
     /// `del` returns whether the key existed, and `cas` returns whether it swapped.
     #[serde(rename = "Yes")]
     Bool(bool),
-    /// `incr` returns the sum. A sum beyond 2^53 is written as a string, and is read back as
-    /// [`CallResult::Value`].
+    /// `incr` returns the sum. In a history file, a sum beyond 2^53 is written as a string, so it
+    /// is read back as [`CallResult::Value`].
     Number(i64),
 }
 
 impl HistoryEvent {
     /// Like [`HistoryEvent::from_reply`], but decodes the reply first.
-    #[must_use]
-    pub fn from_encoded_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
+    pub(crate) fn from_encoded_reply(reply: &[u8], term: Option<Term>, index: Option<Index>) -> Self {
         match KvReply::decode(reply) {
             Ok(reply) => Self::from_reply(&reply, term, index),
             Err(_) => Self::Info { reason: "the reply is not a valid key-value reply".to_owned() },
@@ -166,8 +162,7 @@ impl HistoryEvent {
 
     /// Creates the completion event for a reply from the store. An error reply becomes a `fail`,
     /// because it means that nothing was changed.
-    #[must_use]
-    pub fn from_reply(reply: &KvReply, term: Option<Term>, index: Option<Index>) -> Self {
+    pub(crate) fn from_reply(reply: &KvReply, term: Option<Term>, index: Option<Index>) -> Self {
         let result = match reply {
             KvReply::Stored => CallResult::Done,
             KvReply::Deleted(existed) => CallResult::Bool(*existed),

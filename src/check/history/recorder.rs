@@ -51,7 +51,7 @@ impl Recorder {
     }
 
     /// Consumes an operation number without creating a record.
-    pub fn skip(&mut self) {
+    pub(crate) fn skip(&mut self) {
         self.last_op += 1;
     }
 
@@ -99,7 +99,7 @@ impl Recorder {
     }
 
     /// Ends the history by completing every open operation with an unknown outcome.
-    pub fn close(&mut self, t_ns: u64, reason: &str) -> Vec<HistoryRecord> {
+    pub(crate) fn close(&mut self, t_ns: u64, reason: &str) -> Vec<HistoryRecord> {
         let open: Vec<u64> = self.open.keys().copied().collect();
         open.into_iter().filter_map(|op| self.end(t_ns, op, HistoryEvent::Info { reason: reason.to_owned() })).collect()
     }

@@ -18,7 +18,7 @@ use crate::check::{Property, Violation};
 use crate::util::text::sanitize;
 
 /// The maximum number of search steps for one key.
-pub const STEPS_MAX: usize = 200_000;
+pub(crate) const STEPS_MAX: usize = 200_000;
 
 /// The maximum number of operations listed in a violation's evidence.
 const LISTED_OPERATIONS_MAX: usize = 8;
@@ -69,7 +69,7 @@ pub fn check_history(records: &[HistoryRecord]) -> Result<Summary, Violation> {
 }
 
 /// Like [`check_history`], but with at most `steps_max` search steps per key.
-pub fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> Result<Summary, Violation> {
+pub(crate) fn check_history_with_limit(records: &[HistoryRecord], steps_max: usize) -> Result<Summary, Violation> {
     let operations = pair_records(records)?;
     let mut summary = Summary { operations: operations.len() as u64, ..Summary::default() };
     let mut keys: BTreeMap<&Bytes, Vec<&Operation>> = BTreeMap::new();
@@ -186,7 +186,7 @@ pub(super) fn effect(call: &Call, result: Option<&CallResult>) -> Result<Option<
         }
         (Call::Incr(delta), None) => KeyEffect::Incr { delta: *delta, sum: None },
         (Call::Incr(delta), Some(CallResult::Number(sum))) => KeyEffect::Incr { delta: *delta, sum: Some(Some(*sum)) },
-        // The history stores a sum as a string if an `f64` cannot represent it exactly.
+        // The result of an increment is stored as a string if an `f64` cannot represent it exactly.
         (Call::Incr(delta), Some(CallResult::Value(Some(text)))) => {
             let sum = str::from_utf8(text).ok().and_then(|text| text.parse().ok()).ok_or(WrongResult)?;
             KeyEffect::Incr { delta: *delta, sum: Some(Some(sum)) }

@@ -22,18 +22,19 @@ use crate::util::text::sanitize;
 /// The maximum number of keys tracked at the same time.
 const KEYS_MAX: usize = 64;
 
-/// The maximum number of operations in a key's window. A larger window is abandoned, and a new one
-/// starts.
+/// The maximum number of operations in a window, the group of operations on one key that are
+/// checked together. A window that outgrows this is abandoned, and a new one starts.
 const OPERATIONS_MAX: usize = 128;
 
-/// The maximum number of search steps for one window.
+/// The maximum number of steps that the linearizability search may spend on one window of
+/// operations.
 const STEPS_MAX: usize = 5_000;
 
 /// The maximum number of operations listed in a violation's evidence.
 const LISTED_OPERATIONS_MAX: usize = 4;
 
-/// The maximum number of keys remembered as having a write with an unknown outcome. Beyond this
-/// limit, checking stops.
+/// The maximum number of tainted keys, beyond which checking stops. A key is tainted if a write to
+/// it has an unknown outcome.
 const TAINTED_MAX: usize = 4_096;
 
 /// A client operation that has not completed yet.
@@ -47,7 +48,7 @@ pub(in crate::check) struct OpenOperation {
     is_tracked: bool,
 }
 
-/// The value of a key at the start of a window.
+/// The value of a key at the start of a window, the group of operations that are checked together.
 #[derive(Clone, Debug, Default)]
 enum InitialValue {
     #[default]
@@ -71,8 +72,9 @@ pub(in crate::check) struct ClientWindow {
     keys: BTreeMap<Bytes, KeyWindow>,
     /// The keys with a write of unknown outcome, which may take effect at any later time.
     tainted: BTreeSet<Bytes>,
-    /// The number of open operations on keys that are not being checked. The checker only starts on
-    /// a new key while this is zero, because it could otherwise miss a write to that key.
+    /// The number of open operations on keys that are not tracked. The checker only starts tracking
+    /// a new key while this is zero. Otherwise, one of these operations could write to that key
+    /// unnoticed.
     untracked: usize,
     /// A logical clock that advances on every invocation and completion.
     clock: u64,
@@ -155,7 +157,8 @@ impl KeyWindow {
         if self.is_abandoned {
             return None;
         }
-        // Client operations have timestamps from 1, so the initial value is written at time 0.
+        // Model the key's initial value as a write at time 0. Client operations start at time 1, so
+        // it precedes them all.
         let first =
             before.clone().map(|value| KeyOperation { invoked: 0, returned: Some(0), effect: KeyEffect::Set(value) });
         let operations: Vec<_> = first.into_iter().chain(self.operations.iter().cloned()).collect();

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 /// The effect of an operation on its key, as seen by the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyEffect {
+pub(crate) enum KeyEffect {
     /// A read that returned this value.
     Get(Option<Bytes>),
     Set(Bytes),
@@ -36,13 +36,14 @@ pub enum KeyEffect {
         /// The amount to add.
         delta: i64,
         /// The sum, if the result is known. An inner `None` means that the value was not a number.
+        #[allow(clippy::option_option, reason = "the outer option means the same in every variant")]
         sum: Option<Option<i64>>,
     },
 }
 
 /// An operation on one key, with its invocation and return times on a common clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyOperation {
+pub(crate) struct KeyOperation {
     /// The time at which the operation was invoked.
     pub invoked: u64,
     /// The time at which the operation returned, or `None` if its outcome is unknown and it may
@@ -54,11 +55,11 @@ pub struct KeyOperation {
 
 /// The result of a linearizability search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SearchResult {
+pub(crate) enum SearchResult {
     /// Some order of the operations explains all results.
     Linearizable,
-    /// The operations are not linearizable. Holds the operations at which the most successful
-    /// attempt to order them got stuck.
+    /// The operations are not linearizable. Holds those that could not be placed next, at the
+    /// furthest point that the search reached.
     Impossible(Vec<KeyOperation>),
     /// The search reached its step limit.
     Undecided,
@@ -122,8 +123,8 @@ impl OperationSet {
         self.0[operation / 64] & (1 << (operation % 64)) != 0
     }
 
-    /// Returns the bit set without its leading all-one words and trailing all-zero words. This
-    /// keeps the memoized states of long histories small.
+    /// Returns the bit set without the leading words that are all ones and the trailing words that
+    /// are all zeros. This keeps the memoized states of long histories small.
     fn trimmed(&self, first_unplaced: usize) -> Self {
         let rest = self.0.get(first_unplaced / 64..).unwrap_or_default();
         let used = rest.iter().rposition(|word| *word != 0).map_or(0, |last| last + 1);
@@ -137,7 +138,7 @@ enum OperationRef {
     Unknown(usize),
 }
 
-/// A candidate for the next operation, and the key's value after it.
+/// An operation that the search could linearize next, and the key's value after that operation.
 #[derive(Clone, Debug)]
 struct Choice {
     operation: OperationRef,
@@ -151,10 +152,12 @@ struct Frame {
     choices: std::vec::IntoIter<Choice>,
 }
 
-/// A search state, remembered so that it is explored only once. The first three fields identify the
-/// operations linearized so far: the length of the fully linearized prefix, the completed
-/// operations after that prefix, and the operations with unknown outcomes. The last field is the
-/// key's value.
+/// A search state, remembered so that it is explored only once. The fields are:
+///
+/// - How many of the completed operations are linearized, counting from the first without gaps.
+/// - The later completed operations that are also linearized.
+/// - The operations with unknown outcomes that are linearized.
+/// - The key's value.
 type State = (usize, OperationSet, OperationSet, Value);
 
 struct Search {
@@ -167,7 +170,7 @@ struct Search {
     unobserved: Vec<bool>,
     placed: OperationSet,
     placed_unknown: OperationSet,
-    /// The position of the first completed operation that has not been linearized yet.
+    /// The index, in the list of completed operations, of the first one that is not linearized yet.
     first_unplaced: usize,
     remaining: usize,
     value: Value,
@@ -205,9 +208,9 @@ impl Search {
         }
     }
 
-    /// Returns the completed operations that may be linearized next. Also returns the earliest
-    /// return time among the remaining operations, since nothing invoked after that time can come
-    /// next.
+    /// Returns the completed operations that may be linearized next, and a cutoff time. The cutoff
+    /// is the earliest time at which a remaining operation returned. An operation invoked after it
+    /// cannot come next.
     fn candidates(&self) -> (Vec<usize>, u64) {
         let mut first_return = u64::MAX;
         let mut open = Vec::new();
@@ -308,8 +311,7 @@ impl Search {
 
 /// Searches for a linearization of `operations` in at most `steps_max` steps. All operations must
 /// be on the same key, which must not exist initially.
-#[must_use]
-pub fn search(operations: &[KeyOperation], steps_max: usize) -> SearchResult {
+pub(crate) fn search(operations: &[KeyOperation], steps_max: usize) -> SearchResult {
     let mut search = Search::new(operations);
     let mut path = vec![Frame { entered_by: None, choices: search.choices(None).into_iter() }];
     let mut farthest: (usize, Vec<KeyOperation>) = (usize::MAX, Vec::new());

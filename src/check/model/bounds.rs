@@ -40,13 +40,13 @@ pub(super) struct Bounds {
     limits: FixedLimits,
 }
 
-/// The size of the log in bytes at several of a node's indexes, such as its commit index. Each size
+/// The size of a node's log in bytes up to various indexes, such as its commit index. Each size
 /// counts from index 1, so it includes compacted entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogBytes {
-    /// The cumulative size of all entries before the first entry on disk.
+    /// The total size of the entries that have been compacted away.
     before_first: u64,
-    /// The cumulative size up to the last entry that all followers have. Equals `last` if there are
+    /// The size of the log up to the last entry that all followers have. Equals `last` if there are
     /// no followers.
     matched: u64,
     snapshot: u64,
@@ -75,8 +75,8 @@ impl LogBytes {
         })
     }
 
-    /// Checks the log sizes that a node reports, because the node limits its memory use by these
-    /// sizes. Also checks that only applied entries were evicted from memory.
+    /// Checks that the log sizes in a node's status are accurate, since the node relies on them to
+    /// limit its memory use. Also checks that only applied entries were evicted from memory.
     pub(crate) fn check(self, status: &Status) -> CheckResult {
         let uncommitted = if status.role == Role::Leader { self.last - self.commit } else { 0 };
         let in_memory = self.last - self.applied..=self.last - self.before_first;
@@ -129,9 +129,9 @@ pub(super) struct Usage {
     bytes_at_last_snapshot: Option<u64>,
     /// Whether a snapshot was completed in this iteration of the node loop.
     snapshot_taken: bool,
-    /// Whether the node became leader since its previous status, or a follower joined, left,
-    /// restarted or changed replication mode. Such a change makes the saved progress of the
-    /// followers unreliable, so checks that need it are skipped.
+    /// Whether the follower progress saved from the previous status is unreliable, in which case
+    /// checks that need it are skipped. This happens when the node becomes leader, or when a
+    /// follower joins, leaves, restarts or changes replication mode.
     followers_changed: bool,
     /// Whether entries were applied in this iteration of the node loop.
     applied: bool,
@@ -294,9 +294,9 @@ impl Usage {
         if !self.snapshot_taken || (kept <= bounds.keep_entries && kept_bytes <= bounds.limits.keep_bytes) {
             return Ok(());
         }
-        // A leader may retain entries for any follower that was responsive in the previous status
-        // or is responsive now. A leader that has stepped down no longer reports its followers, so
-        // assume that all of them were responsive.
+        // A leader may delay compaction for a responsive follower. Consider the followers that were
+        // responsive in either the previous status or this one. If the leader has since stepped
+        // down, its status no longer lists followers, so assume that all were responsive.
         let stepped_down = status.role != Role::Leader;
         let before = self
             .follower_progress
@@ -323,9 +323,9 @@ impl Usage {
         })
     }
 
-    /// Checks that compaction keeps the entries that responsive followers still need, as long as
-    /// the log is smaller than the snapshot. Without those entries, a slow follower could need one
-    /// snapshot after another indefinitely.
+    /// Checks that compaction keeps the entries that responsive followers still need. Otherwise, a
+    /// slow follower could need one snapshot after another indefinitely. This is only required
+    /// while the log is smaller than the snapshot.
     fn check_compaction(&self, bounds: &Bounds, id: NodeId, status: &Status) -> CheckResult {
         let is_log_smaller = self.log_bytes + self.stored_bytes < self.snapshot_bytes;
         if !self.snapshot_taken || !is_log_smaller || self.followers_changed {
@@ -346,7 +346,8 @@ impl Usage {
         })
     }
 
-    /// Checks that the node starts a snapshot once enough has been applied since the last one.
+    /// Checks that the node starts a new snapshot once it has applied enough of the log since its
+    /// previous snapshot.
     fn check_snapshot_due(
         &self,
         bounds: &Bounds,
@@ -415,7 +416,8 @@ fn is_retained_for(bounds: &Bounds, peer: &PeerStatus) -> bool {
 }
 
 fn check_pending_reads(id: NodeId, status: &Status) -> CheckResult {
-    // The limit applies separately to the node's own reads and to reads forwarded by followers.
+    // The node can hold `READS_WAITING_MAX` reads of its own, and as many again forwarded by
+    // followers.
     let limit = 2 * READS_WAITING_MAX;
     if status.pending_reads <= limit {
         return Ok(());

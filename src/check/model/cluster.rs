@@ -30,16 +30,17 @@ pub(super) struct NodeModel {
     /// quarantine.
     pub(super) log_before_loss: Option<LogModel>,
     pub(super) quarantined: bool,
-    /// For each term, the leader's highest commit index at the time when this node started in
-    /// quarantine. Determines which entries the node must get back before it leaves quarantine.
+    /// The highest commit index of each term's leader, captured when this node started in
+    /// quarantine. These indexes determine which entries the node must recover before it leaves
+    /// quarantine.
     pub(super) commits_at_boot: BTreeMap<Term, Index>,
-    /// The last index of a quarantined node's log before the data loss, if the node knows that
-    /// index.
+    /// The index at which a quarantined node's log ended before it lost data, if the node knows it.
     pub(super) last_index_before_loss: Option<Index>,
     /// Whether the quarantine is recorded on the node's disk.
     pub(super) quarantine_on_disk: bool,
-    /// The last log index that the node must recover after a crash, because the entry was synced or
-    /// was loaded at startup. An unsynced entry that happens to survive a crash does not count.
+    /// The node must recover its log up to this index after a crash. It covers the entries that
+    /// were synced or were loaded at startup. An unsynced entry does not count merely because it
+    /// survives a crash.
     pub(super) synced_index: Index,
     /// Whether the node's disk was damaged beyond what a crash can cause.
     pub(super) damaged: bool,
@@ -63,8 +64,8 @@ pub(super) struct EntryModel {
     pub(super) term: Term,
     pub(super) chain: Digest,
     pub(super) proposed_at_us: u64,
-    /// The simulator's time, in microseconds, when the timestamp `proposed_at_us` first appeared in
-    /// the log. Consecutive entries can share a timestamp.
+    /// The simulator's time, in microseconds, when the first entry with this `proposed_at_us` was
+    /// written. That may be an earlier entry, since consecutive entries can share a timestamp.
     pub(super) timestamp_first_seen_us: u64,
     /// The size of the log up to and including this entry.
     pub(super) cumulative_bytes: u64,
@@ -75,8 +76,8 @@ pub(super) struct EntryModel {
     pub(super) command: Option<Bytes>,
     /// The session request in this entry. Cleared when the entry is committed.
     pub(super) session: Option<SessionRequest>,
-    /// Whether this committed entry is a duplicate or late session command, which must not be
-    /// applied.
+    /// Whether this committed entry must be skipped, because its session command is a duplicate or
+    /// arrived too late.
     pub(super) is_duplicate: bool,
 }
 

@@ -27,8 +27,8 @@ pub(super) fn check_on_majority(cluster: &ClusterModel, acknowledged: Index) -> 
 pub(super) fn check_recovery(node: &NodeModel, id: NodeId, recovered: &Recovered) -> CheckResult {
     let log = LogModel::recovered(recovered);
     let is_complete = log.last() == node.durable.last() && log.base() == node.durable.base();
-    // A damaged disk only has to keep the synced entries. It may lose unsynced entries, even those
-    // that survived the crash itself.
+    // If the disk was damaged, only require the synced entries. The damage may have destroyed
+    // unsynced entries that had survived the crash.
     let has_all_synced = node.damaged && log.last_index() >= node.synced_index;
     if recovered.quarantine.is_none() && !is_complete && !has_all_synced {
         return violation(Property::Durability, || {

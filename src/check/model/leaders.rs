@@ -32,8 +32,8 @@ pub(super) fn check_election(
     let voters = elections.voters_for(node, term);
     let log = &cluster.node(node).log;
     let members = cluster.members_at(log, log.last_index());
-    // A voter that is being removed may be needed as leader until its removal is committed
-    // (thesis 4.2.2).
+    // A voter that is being removed may still have to lead until its removal is committed (thesis
+    // 4.2.2). Accept a node that is a voter in its committed configuration or any later one.
     let mut index = cluster.node(node).commit;
     let mut may_lead = cluster.members_at(log, index).is_voter(node);
     while index < log.last_index() {
@@ -53,8 +53,8 @@ pub(super) fn check_election(
 
 pub(super) fn check_append_only(node: &NodeModel, id: NodeId, was_leader: bool, status: &Status) -> CheckResult {
     let Some(from) = node.truncated else { return Ok(()) };
-    // The node led the same term before and after this iteration of its loop, so it was the leader
-    // when it truncated its log.
+    // The node was the leader of the same term both before and after this iteration of its loop. It
+    // must therefore have been the leader when it truncated its log.
     if was_leader && status.role == Role::Leader && node.leader_term == Some(status.hard_state.current_term) {
         return violation(Property::LeaderAppendOnly, || {
             format!("{id} leads term {} and truncates its log starting at {from}", status.hard_state.current_term)
@@ -65,8 +65,8 @@ pub(super) fn check_append_only(node: &NodeModel, id: NodeId, was_leader: bool, 
 
 /// Checks that `node`, elected in `term`, has every entry committed in earlier terms.
 pub(super) fn check_new_leader_log(cluster: &ClusterModel, node: NodeId, term: Term) -> CheckResult {
-    // Only consider earlier terms. If the votes arrived late, later terms may already have
-    // committed entries that this leader lacks.
+    // Only consider commits from terms before `term`. If this leader's votes were delayed, a newer
+    // leader may already have committed entries that this one lacks.
     let earlier = cluster.commits.range(..term).map(|(_, index)| *index).max();
     has_committed(cluster, node, term, earlier.unwrap_or_default())
 }

@@ -173,13 +173,11 @@ pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     violation(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
 }
 
-/// Checks that, in a cluster of mixed releases, the log contains no entry that a member cannot
-/// read.
+/// Checks that every member can read every log entry, in a cluster of mixed releases. A member need
+/// not be able to read the entry that removes it.
 ///
-/// A member does not need to be able to read the entry that removes it.
-///
-/// `log_versions` holds the newest entry version supported
-/// by each node that runs an older release.
+/// `log_versions` covers the nodes that run an older release. It holds the newest entry version
+/// that each supports.
 pub(super) fn check_entry_versions(
     cluster: &ClusterModel,
     log_versions: &BTreeMap<NodeId, u16>,

@@ -29,11 +29,11 @@ use bounds::{Bounds, Usage};
 use cluster::{ClusterModel, LogModel, Write};
 use operations::{OperationChecker, Outcomes};
 use sessions::SessionModel;
-pub use sessions::SessionStats;
+pub(crate) use sessions::SessionStats;
 
 /// Checks the safety properties during one simulated run of a cluster.
 #[derive(Clone, Debug)]
-pub struct Checker {
+pub(crate) struct Checker {
     cluster: ClusterModel,
     elections: Elections,
     last_status: Vec<LastStatus>,
@@ -59,15 +59,14 @@ pub struct Checker {
 impl Checker {
     /// Creates a checker for a new cluster. If `allows_data_loss` is set, acknowledged writes are
     /// not required to survive.
-    #[must_use]
-    pub fn new(configuration: Configuration, allows_data_loss: bool) -> Self {
+    #[cfg(test)]
+    pub(crate) fn new(configuration: Configuration, allows_data_loss: bool) -> Self {
         let nodes = configuration.voters().len();
         Self::with_spares(configuration, nodes, allows_data_loss)
     }
 
     /// Like [`new`](Self::new), but for `nodes` nodes, some of which may become members later.
-    #[must_use]
-    pub fn with_spares(configuration: Configuration, nodes: usize, allows_data_loss: bool) -> Self {
+    pub(crate) fn with_spares(configuration: Configuration, nodes: usize, allows_data_loss: bool) -> Self {
         let cluster = ClusterModel::new(configuration, nodes);
         Self {
             cluster,
@@ -87,22 +86,19 @@ impl Checker {
     }
 
     /// Enables checking the resource bounds in `options` on all nodes.
-    #[must_use]
-    pub fn with_bounds(mut self, options: &Options) -> Self {
+    pub(crate) fn with_bounds(mut self, options: &Options) -> Self {
         self.bounds = vec![Bounds::new(options, FixedLimits::DEFAULT); self.usage.len()];
         self
     }
 
     /// Overrides the default limits on client sessions.
-    #[must_use]
-    pub fn with_sessions(mut self, limits: SessionLimits) -> Self {
+    pub(crate) fn with_sessions(mut self, limits: SessionLimits) -> Self {
         self.sessions = SessionModel::new(limits);
         self
     }
 
     /// Returns statistics about client sessions.
-    #[must_use]
-    pub fn session_stats(&self) -> SessionStats {
+    pub(crate) fn session_stats(&self) -> SessionStats {
         self.sessions.stats()
     }
 
@@ -119,8 +115,8 @@ impl Checker {
         self.cluster.now_us = now_us;
     }
 
-    /// Returns the cumulative log sizes at the indexes in a node's status, or `None` while the node
-    /// is installing a snapshot.
+    /// Returns the size of the log up to each index in a node's status, such as its commit index.
+    /// Returns `None` while the node is installing a snapshot.
     pub(crate) fn log_bytes(&self, status: &Status) -> Option<LogBytes> {
         LogBytes::from_status(&self.cluster, status)
     }
@@ -147,37 +143,32 @@ impl Checker {
     }
 
     /// Returns the newest committed configuration.
-    #[must_use]
-    pub fn members(&self) -> &Configuration {
+    pub(crate) fn members(&self) -> &Configuration {
         self.cluster.committed_members()
     }
 
     /// Returns the newest committed configuration, and every configuration that may follow it.
-    pub fn possible_members(&self) -> impl Iterator<Item = &Configuration> {
+    pub(crate) fn possible_members(&self) -> impl Iterator<Item = &Configuration> {
         self.cluster.possible_members()
     }
 
     /// Returns the highest committed index.
-    #[must_use]
-    pub fn commit_index(&self) -> Index {
+    pub(crate) fn commit_index(&self) -> Index {
         self.cluster.commit_index()
     }
 
     /// Returns the term of the committed entry at `index`.
-    #[must_use]
-    pub fn committed_term(&self, index: Index) -> Option<Term> {
+    pub(crate) fn committed_term(&self, index: Index) -> Option<Term> {
         self.cluster.committed_at(index).map(|(term, _)| term)
     }
 
     /// Returns the term of the entry at `index` in the node's log.
-    #[must_use]
-    pub fn term_in_log(&self, id: NodeId, index: Index) -> Option<Term> {
+    pub(crate) fn term_in_log(&self, id: NodeId, index: Index) -> Option<Term> {
         self.cluster.node(id).log.get(index).map(|(term, _)| term)
     }
 
     /// Returns whether the node is in quarantine.
-    #[must_use]
-    pub fn is_quarantined(&self, id: NodeId) -> bool {
+    pub(crate) fn is_quarantined(&self, id: NodeId) -> bool {
         self.cluster.node(id).quarantined
     }
 
@@ -188,7 +179,7 @@ impl Checker {
 
     /// Checks the state that a node recovered from its disk at startup, and resets the node's
     /// model.
-    pub fn booted(&mut self, id: NodeId, recovered: &Recovered) -> CheckResult {
+    pub(crate) fn booted(&mut self, id: NodeId, recovered: &Recovered) -> CheckResult {
         let node = self.cluster.node(id);
         let highest_term = node.hard_state.current_term.max(recovered.hard_state.current_term);
         self.last_status[id.0 as usize - 1].booted(
@@ -236,12 +227,12 @@ impl Checker {
     }
 
     /// Records that the node runs a release that supports log entries up to `version`.
-    pub fn set_log_version(&mut self, id: NodeId, version: u16) {
+    pub(crate) fn set_log_version(&mut self, id: NodeId, version: u16) {
         self.log_versions.insert(id, version);
     }
 
     /// Checks a disk write that a node has requested, and applies it to the model.
-    pub fn write_requested(&mut self, id: NodeId, persist: &Persist) -> CheckResult {
+    pub(crate) fn write_requested(&mut self, id: NodeId, persist: &Persist) -> CheckResult {
         if let Some(first) = persist.entries.first() {
             let index = first.index.previous();
             let term = self.cluster.node(id).log.get(index).map_or(Term::ZERO, |(term, _)| term);
@@ -277,7 +268,7 @@ impl Checker {
 
     /// Checks an event reported by a node. Call this after passing in the writes from the same
     /// iteration of the node loop.
-    pub fn event(&mut self, id: NodeId, event: &Event) -> CheckResult {
+    pub(crate) fn event(&mut self, id: NodeId, event: &Event) -> CheckResult {
         self.usage(id).event(event);
         match &event.kind {
             EventKind::BecameLeader => {
@@ -304,9 +295,9 @@ impl Checker {
                 node.quarantined = false;
                 durability::check_quarantine_exit(&self.cluster, id, event.term)?;
                 self.cluster.node_mut(id).log_before_loss = None;
-                // During the quarantine, the node still counted as a holder of the entries that it
-                // had lost. That ends now, so check that a majority still has every committed
-                // entry.
+                // While the node was quarantined, the checker counted it as still having the
+                // entries that it lost. It no longer does, so check that a majority really has
+                // every committed entry.
                 self.committed_is_durable()
             }
             EventKind::PeerRestarted { peer, epoch } => {
@@ -353,7 +344,8 @@ impl Checker {
 
     fn installed(&mut self, id: NodeId, last: Index) {
         let node = self.cluster.node_mut(id);
-        // Another snapshot may already have arrived in the same iteration of the node loop.
+        // Only clear `installing` if it refers to this snapshot. A newer one may have arrived in
+        // the same iteration of the node loop.
         node.installing = node.installing.filter(|next| *next != last);
         node.commit = last;
         node.applied = last;
@@ -404,7 +396,7 @@ impl Checker {
     }
 
     /// Checks a message that a node is sending.
-    pub fn sent(&mut self, envelope: &Envelope) -> CheckResult {
+    pub(crate) fn sent(&mut self, envelope: &Envelope) -> CheckResult {
         if let crate::raft::Message::RequestVoteReply { granted: true } = envelope.message {
             self.elections.record_vote(&envelope.from, envelope.term, &envelope.to)?;
         }
@@ -412,13 +404,13 @@ impl Checker {
     }
 
     /// Checks the command that a node applied at `index`.
-    pub fn command_applied(&mut self, id: NodeId, index: Index, command: &[u8]) -> CheckResult {
+    pub(crate) fn command_applied(&mut self, id: NodeId, index: Index, command: &[u8]) -> CheckResult {
         let before = std::mem::replace(&mut self.last_command[id.0 as usize - 1], index);
         state_machine::check_applied(&self.cluster, id, before, index, command)
     }
 
     /// Checks a snapshot that a node is taking of its state machine.
-    pub fn snapshot_taken(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
+    pub(crate) fn snapshot_taken(&mut self, id: NodeId, request: &SnapshotRequest, digest: Digest) -> CheckResult {
         self.usage(id).record_snapshot_start();
         self.state_frozen(id, request, digest)
     }
@@ -432,7 +424,7 @@ impl Checker {
 
     /// Checks a node's status after an iteration of the node loop. `was_leader` is whether the node
     /// was the leader before that iteration.
-    pub fn status(&mut self, id: NodeId, status: &Status, was_leader: bool) -> CheckResult {
+    pub(crate) fn status(&mut self, id: NodeId, status: &Status, was_leader: bool) -> CheckResult {
         self.last_status[id.0 as usize - 1].check(id, status)?;
         let node = self.cluster.node_mut(id);
         for write in std::mem::take(&mut node.deferred_compactions) {
@@ -462,7 +454,7 @@ impl Checker {
     }
 
     /// Records that the node's disk has synced all writes up to `number`.
-    pub fn synced(&mut self, id: NodeId, number: u64) -> CheckResult {
+    pub(crate) fn synced(&mut self, id: NodeId, number: u64) -> CheckResult {
         while self.cluster.node(id).pending.front().is_some_and(|write| write.number <= number) {
             self.persist_next_write(id)?;
         }
@@ -474,8 +466,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Records that the node has written its quarantine to disk, after the leader told the node
-    /// that it had lost entries.
+    /// Records that the node has persisted its quarantine. This happens when a node learns of its
+    /// own data loss from the leader.
     pub(crate) fn quarantine_stored(&mut self, id: NodeId) {
         self.cluster.node_mut(id).quarantine_on_disk = true;
     }
@@ -490,7 +482,7 @@ impl Checker {
     }
 
     /// Records that the node has persisted the end of its quarantine.
-    pub fn quarantine_cleared(&mut self, id: NodeId) {
+    pub(crate) fn quarantine_cleared(&mut self, id: NodeId) {
         self.cluster.node_mut(id).quarantine_on_disk = false;
     }
 
@@ -513,7 +505,7 @@ impl Checker {
 
     /// Records a crash in which the node's oldest `kept` unsynced writes survived. If `torn` is
     /// set, the term and vote of the next write survived too.
-    pub fn crashed(&mut self, id: NodeId, kept: usize, torn: bool) -> CheckResult {
+    pub(crate) fn crashed(&mut self, id: NodeId, kept: usize, torn: bool) -> CheckResult {
         for _ in 0..kept {
             self.persist_next_write(id)?;
         }
@@ -529,12 +521,12 @@ impl Checker {
     }
 
     /// Records that synced data on the node's disk was damaged.
-    pub fn damaged(&mut self, id: NodeId) {
+    pub(crate) fn damaged(&mut self, id: NodeId) {
         self.cluster.node_mut(id).damaged = true;
     }
 
     /// Checks that acknowledged writes are on a majority of the disks.
-    pub fn check_durability(&self) -> CheckResult {
+    pub(crate) fn check_durability(&self) -> CheckResult {
         if self.allows_data_loss {
             Ok(())
         } else {
@@ -553,7 +545,7 @@ impl Checker {
     }
 
     /// Records that a client has invoked an operation. `command` is `None` for a read.
-    pub fn invoked(&mut self, operation: u64, command: Option<&[u8]>) {
+    pub(crate) fn invoked(&mut self, operation: u64, command: Option<&[u8]>) {
         self.operations.invoked(operation, self.cluster.commit_index());
         if let Some(command) = command {
             self.outcomes.submitted(command);
@@ -561,7 +553,7 @@ impl Checker {
     }
 
     /// Checks the acknowledgment of a client's command.
-    pub fn write_returned(
+    pub(crate) fn write_returned(
         &mut self,
         operation: u64,
         command: &[u8],
@@ -572,46 +564,52 @@ impl Checker {
     }
 
     /// Checks that all replies to a session command are identical, including replies to retries.
-    pub fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
+    pub(crate) fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
         self.sessions.check_reply(operation, position, reply)
     }
 
     /// Checks the result of a client's read.
-    pub fn read_returned(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
+    pub(crate) fn read_returned(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         self.operations.read(&self.cluster, operation, query, index, reply)
     }
 
     /// Checks the result of a read that was answered after its client had given up.
-    pub fn read_returned_late(&mut self, operation: u64, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
+    pub(crate) fn read_returned_late(
+        &mut self,
+        operation: u64,
+        query: &KvQuery,
+        index: Index,
+        reply: &[u8],
+    ) -> CheckResult {
         self.operations.read_late(operation, query, index, reply)
     }
 
-    /// Checks a "not applied" reply to a command whose client had already given up.
-    pub fn refused_late(&mut self, command: &[u8]) -> CheckResult {
+    /// Checks a reply saying that `command` was not applied. The reply came after the client had
+    /// stopped waiting for it.
+    pub(crate) fn refused_late(&mut self, command: &[u8]) -> CheckResult {
         self.outcomes.refused(command)
     }
 
     /// Checks a node's reply to a local read.
-    pub fn local_read(&mut self, id: NodeId, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
+    pub(crate) fn local_read(&mut self, id: NodeId, query: &KvQuery, index: Index, reply: &[u8]) -> CheckResult {
         let floor = &mut self.last_local_read[id.0 as usize - 1];
         let before = std::mem::replace(floor, index.max(*floor));
         operations::check_local_read(&self.cluster, &self.operations, id, before, query, index, reply)
     }
 
     /// Checks a reply saying that a client's request had no effect. `command` is `None` for a read.
-    pub fn refused(&mut self, operation: u64, command: Option<&[u8]>) -> CheckResult {
+    pub(crate) fn refused(&mut self, operation: u64, command: Option<&[u8]>) -> CheckResult {
         self.operations.gave_up(operation);
         command.map_or(Ok(()), |command| self.outcomes.refused(command))
     }
 
     /// Records that a client's request ended with an unknown outcome.
-    pub fn outcome_unknown(&mut self, operation: u64) {
+    pub(crate) fn outcome_unknown(&mut self, operation: u64) {
         self.operations.gave_up(operation);
     }
 
     /// Returns the expected reply of a state machine that has applied everything up to `index`.
-    #[must_use]
-    pub fn expected_reply(&self, index: Index, query: &KvQuery) -> KvReply {
+    pub(crate) fn expected_reply(&self, index: Index, query: &KvQuery) -> KvReply {
         self.operations.expected_reply(index, query)
     }
 }

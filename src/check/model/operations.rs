@@ -26,8 +26,8 @@ pub(super) struct OperationChecker {
     replies: Vec<Option<KvReply>>,
     /// For each open operation, the highest index that was committed when it was invoked.
     commit_at_invocation: BTreeMap<u64, Index>,
-    /// The commit index at invocation time for each operation that its client has given up on. Kept
-    /// because a node may still answer such an operation.
+    /// The operations whose clients have given up, each with the commit index when it was invoked.
+    /// They are kept because a node may still answer them.
     abandoned: BTreeMap<u64, Index>,
     operation_at_index: BTreeMap<Index, u64>,
     acknowledged: Index,
@@ -190,12 +190,12 @@ struct Counts {
     committed_at: Index,
 }
 
-/// Checks that a command reported as not applied never takes effect (paper §8). The other two
-/// possible outcomes are applied and unknown.
+/// Checks that a refused command never takes effect (paper §8). A command is refused if its client
+/// is told that it was not applied, as opposed to applied or unknown.
 ///
-/// Each commit of a command needs its own submission, and refused submissions do not count. A
-/// workload's commands are unique, so each is committed at most once. The check runs on both commit
-/// and refusal, so whichever comes later detects the violation.
+/// A command may be committed at most once for each submission that was not refused. A workload's
+/// commands are unique, so each is committed at most once. The commit and the refusal can come in
+/// either order, so the check runs on both.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outcomes {
     /// How often each command was submitted, refused and committed, keyed by the command's hash.
@@ -269,9 +269,9 @@ impl KvModel {
                     .value_at(key, index)
                     .map_or(Some(0), |value| str::from_utf8(value).ok().and_then(|text| text.parse::<i64>().ok()));
                 let Some(sum) = number.and_then(|number| number.checked_add(*delta)) else {
-                    // The checker ignores the text of errors. The length of this text still
-                    // matters, because it counts toward the size limit on a session's cached
-                    // replies.
+                    // The checker doesn't compare error messages, but this one's length still
+                    // matters. Sessions cache their replies, and the length counts toward the
+                    // cache's size limit.
                     return KvReply::Error("the value is not a whole number of 64 bits".to_owned());
                 };
                 (key, Some(Bytes::from(sum.to_string())), KvReply::Number(sum))

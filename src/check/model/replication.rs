@@ -26,7 +26,8 @@ pub(super) fn check_log_matching(
         let previous = cluster.entry(before.index, before.term);
         let (before_us, timestamp_first_seen_us, cumulative_bytes) = previous
             .map_or((0, 0, 0), |known| (known.proposed_at_us, known.timestamp_first_seen_us, known.cumulative_bytes));
-        // The first command of a term follows the leader's no-op entry.
+        // A term starts with the leader's no-op entry. Treat every entry up to and including the
+        // term's first command as part of that start.
         let starts_term = previous.is_some_and(|known| known.term != entry.term || known.is_before_commands);
         let now_us = cluster.now_us;
         before = entry.position();
@@ -140,12 +141,12 @@ pub(super) fn check_peer_restart(
     })
 }
 
-/// Checks that `node` removed no committed entry when it truncated its log at `from` in `term`
-/// (paper §5.3, §5.4.3). `before` is the log before the truncation, and the model holds the log
-/// after it.
+/// Checks that `node` removed no committed entry when it truncated its log (paper §5.3, §5.4.3).
+/// The truncation started at index `from` and happened in `term`. `before` is the old log, and the
+/// cluster model holds the new one.
 ///
-/// A lagging node may still follow the leader of an earlier term, so entries that were committed
-/// only in later terms are ignored.
+/// A lagging node may still follow the leader of an old term. Entries that were only committed
+/// after that term are ignored.
 pub(super) fn check_truncation(
     cluster: &ClusterModel,
     node: NodeId,
@@ -160,8 +161,8 @@ pub(super) fn check_truncation(
             format!("{node} truncates its log starting at {from}, but its commit index is {commit}")
         });
     }
-    // The node may have handled messages from several leaders in one batch. Take the leader's term
-    // from the entry that replaced the truncated entry.
+    // Find the term of the leader that caused the truncation. The node may have heard from several
+    // leaders in one batch, so use the term of the entry that is now at `from`.
     let term = after.get(from).map_or(term, |(replacing, _)| replacing);
     let cluster_commit = cluster.commits.range(..=term).map(|(_, index)| *index).max().unwrap_or_default();
     let mut index = from;

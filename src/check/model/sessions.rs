@@ -23,7 +23,8 @@ struct Session {
     last_used_index: Index,
     time_us: u64,
     unanswered: u64,
-    /// The applied commands by number, each with its log index and the cost of its reply in bytes.
+    /// Maps each applied command's sequence number to its log index and the bytes charged for its
+    /// cached reply.
     applied_commands: BTreeMap<u64, (Index, u64)>,
 }
 
@@ -33,8 +34,8 @@ pub(crate) struct SessionModel {
     limits: SessionLimits,
     open: BTreeMap<u64, Session>,
     stats: SessionStats,
-    /// Identifies the session command that was just applied, until its reply is recorded. `None` if
-    /// the newest entry applied no session command.
+    /// The session command that was just applied and whose reply is not recorded yet. `None` if the
+    /// newest entry applied no session command.
     pending_reply: Option<Stamp>,
     /// The first reply that a client received for each operation.
     first_replies: BTreeMap<u64, (LogPosition, Bytes)>,
@@ -42,7 +43,7 @@ pub(crate) struct SessionModel {
 
 /// Statistics about a cluster's client sessions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SessionStats {
+pub(crate) struct SessionStats {
     /// The number of duplicate commands that were committed but not applied.
     pub repeated: u64,
     /// The number of sessions that expired because they were idle.

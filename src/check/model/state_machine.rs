@@ -11,8 +11,8 @@ use super::cluster::ClusterModel;
 use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Digest, Index, LogPosition, NodeId};
 
-/// Checks that `command` is committed at `index`, and that no command was skipped since `before`,
-/// the index of the node's previous command.
+/// Checks a command that a node applies. `command` must be the one committed at `index`. The node
+/// applied its previous command at index `before`, and must not have skipped any in between.
 pub(super) fn check_applied(
     cluster: &ClusterModel,
     node: NodeId,

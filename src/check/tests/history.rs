@@ -146,7 +146,7 @@ fn random_history(seed: u64, operations: u64, clients: usize, ops_per_key: u64, 
                 }
             }
             Some(OpenOperation { key, call, applied: applied @ None, .. }) => {
-                *applied = Some(apply(&mut store, key, call))
+                *applied = Some(apply(&mut store, key, call));
             }
             Some(_) => {
                 let OpenOperation { op, applied, .. } = open[client].take().unwrap();
@@ -222,7 +222,7 @@ fn write_with_unknown_outcome_may_take_effect_later() {
     history.complete("x", Call::Get, value("a"));
     history.complete("x", Call::Get, value("late"));
     assert_linearizable(&history);
-    // Once a read has observed the write, the write cannot take effect again.
+    // A read has now seen "late" overwrite "a", so reading "a" again is a violation.
     history.complete("x", Call::Get, value("a"));
     assert_violation(&history);
 }
@@ -345,8 +345,8 @@ fn long_history_is_checked_within_search_step_limit() {
 fn detects_one_stale_read_in_long_history() {
     for seed in 0..4 {
         let mut records = random_history(seed, 4_000, 8, 400, 20);
-        // Make the last read of the middle key return its first value, which was overwritten long
-        // before.
+        // Inject a stale read on a key from the middle of the history. The key's last read now
+        // returns the first value written to it, which was overwritten long before.
         let key_of = |record: &HistoryRecord| match &record.event {
             HistoryEvent::Invoke { key, .. } => Some(key.clone()),
             _ => None,

@@ -99,7 +99,7 @@ fn history_parser_ignores_unknown_fields_and_line_kinds() {
 }
 
 #[test]
-fn error_for_invalid_history_line_is_terminal_safe() {
+fn invalid_history_line_error_is_safe_to_print_to_terminal() {
     for invalid in [
         "",
         "[]",
@@ -164,7 +164,8 @@ fn recorder_renames_client_after_unknown_outcome() {
     assert_eq!(call(&mut recorder, 6, first), (3, "c3".into()));
     assert_eq!(call(&mut recorder, 7, second), (4, "c2".into()));
     recorder.skip();
-    // A client that invokes again with an operation still open gets a new name.
+    // If a client starts an operation while its previous one is still open, the client gets a new
+    // name.
     assert_eq!(call(&mut recorder, 8, second), (6, "c4".into()));
     let ends: Vec<u64> = recorder.close(9, "the end").iter().map(|record| record.op).collect();
     assert_eq!(ends, [3, 4, 6]);

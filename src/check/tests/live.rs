@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::support::views;
 
-/// Returns the node's report from `views::report`, including the log's hash at its last entry.
+/// Returns a sample status report for node `number`, including the log's hash at its last entry.
 fn node(number: u64) -> OwnReport {
     let mut report = views::report(number);
     report.facts.hashes = vec![(report.status.last, Digest(131))];
@@ -25,7 +25,8 @@ fn leader(number: u64, term: u64) -> OwnReport {
     report
 }
 
-/// Returns a report whose log ends with an entry from an earlier term than the other nodes' logs.
+/// Returns a report from a node whose log has diverged. Its last entry has an older term than the
+/// other nodes' last entries.
 fn other_log(number: u64) -> OwnReport {
     let mut report = node(number);
     report.status.terms = views::runs(&[(97, 5), (104, 6)]);
@@ -206,7 +207,8 @@ fn live_checker_resets_when_cluster_is_recreated() {
     fixture.at_us = 0;
     fixture.receive(&node(1));
     fixture.receive(&leader(2, 7));
-    // The last report from a node of the old cluster may still be delivered again.
+    // The cluster was recreated, but a node's last report from before that may still be delivered
+    // again.
     fixture.at_us = reported_at_us - 1;
     fixture.receive(&last_report);
     fixture.at_us = 10;
@@ -233,7 +235,8 @@ fn safety_verdict_is_unknown_while_data_is_missing() {
     let line = |rule| complete.rules.iter().find(|line| line.rule == rule).unwrap();
     assert!(matches!(line(SafetyRule::Linearizability).verdict, SafetyVerdict::Unknown { .. }));
     assert_eq!(line(SafetyRule::ElectionSafety).verdict, SafetyVerdict::Ok);
-    // A missed event could have announced a second leader.
+    // Missing some events makes the verdict unknown, since one of them could have announced a
+    // second leader.
     let mut fixture = fixture;
     fixture.checker.record_missed(120);
     let incomplete = fixture.view();
@@ -272,7 +275,7 @@ fn live_checker_detects_wrong_value_only_if_value_checks_enabled() {
         if checks_values {
             fixture.checker.enable_value_checks();
         }
-        // The first read establishes the value from before this console connected.
+        // The first read tells the checker what value the key had before checking began.
         run_operation(&mut fixture.checker, None, &value("0"), 3);
         run_operation(&mut fixture.checker, Some("1"), &KvReply::Stored, 4);
         run_operation(&mut fixture.checker, None, &value("1"), 4);

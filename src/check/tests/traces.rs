@@ -101,9 +101,9 @@ fn missing_or_malformed_trace_line_is_an_error() {
 }
 
 #[test]
-fn trace_with_declared_gap_passes_check() {
+fn trace_check_accepts_missing_lines_if_node_reports_the_gap() {
     let mut lines = valid_trace();
-    // Replace one of n1's `append` lines with a gap.
+    // Replace one of n1's `append` lines with a `gap` line, which reports that a line was dropped.
     lines[5] = r#"{"ev":"gap","node":"n1","seq":4,"lost":1}"#.to_owned();
     let counts = check_trace(&lines).unwrap().unwrap();
     assert_eq!(counts.gaps, 1);

@@ -25,8 +25,7 @@ pub enum Json {
 
 impl Json {
     /// Converts bytes to a string if they are UTF-8, and to a base64 object otherwise.
-    #[must_use]
-    pub fn bytes(bytes: &[u8]) -> Self {
+    pub(crate) fn bytes(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text(text.to_owned()),
             Err(_) => Self::Object(vec![("b64", Self::Text(base64(bytes)))]),
@@ -34,14 +33,13 @@ impl Json {
     }
 
     /// Formats a 128-bit number as 32 hexadecimal digits.
-    #[must_use]
-    pub fn hex(number: u128) -> Self {
+    pub(crate) fn hex(number: u128) -> Self {
         Self::Text(format!("{number:032x}"))
     }
 
     /// Returns the field with the given name, if this value is an object that has one.
-    #[must_use]
-    pub fn field(&self, name: &str) -> Option<&Self> {
+    #[cfg(test)]
+    pub(crate) fn field(&self, name: &str) -> Option<&Self> {
         match self {
             Self::Object(fields) => fields.iter().find(|(field, _)| *field == name).map(|(_, value)| value),
             Self::Null | Self::Bool(_) | Self::Number(_) | Self::Text(_) | Self::List(_) => None,

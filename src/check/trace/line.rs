@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 /// A parsed trace line. The event type `ev` determines which other fields are present.
 #[derive(Debug, Deserialize)]
-pub struct ReadLine {
+pub(crate) struct ReadLine {
     pub ev: String,
     /// The name of the node, such as `n1`.
     pub node: String,
@@ -48,21 +48,21 @@ pub struct ReadLine {
 /// The `from` field of a trace line: the first truncated index, or the sender of a message.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
-pub enum ReadFrom {
+pub(crate) enum ReadFrom {
     Index(u64),
     Node(String),
 }
 
-/// The fields of a traced message that readers use.
+/// The fields of a Raft message that are parsed from a trace line.
 #[derive(Debug, Deserialize)]
-pub struct ReadMessage {
+pub(crate) struct ReadMessage {
     pub id: Option<String>,
     #[serde(default)]
     pub r#type: String,
     #[serde(default)]
     pub term: u64,
     pub granted: Option<bool>,
-    /// The index up to which the sender acknowledges that its log matches the leader's.
+    /// In an acknowledgment, the last index at which the sender's log matches the leader's.
     pub r#match: Option<u64>,
     #[serde(default)]
     pub entries: Vec<(u64, u64)>,
@@ -71,8 +71,7 @@ pub struct ReadMessage {
 
 impl ReadLine {
     /// Returns the `from` field if it is a log index.
-    #[must_use]
-    pub const fn from_index(&self) -> Option<u64> {
+    pub(crate) const fn start_index(&self) -> Option<u64> {
         if let Some(ReadFrom::Index(index)) = &self.from { Some(*index) } else { None }
     }
 }

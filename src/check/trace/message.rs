@@ -7,19 +7,19 @@ use super::Json;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Cause, Entry, Envelope, Epoch, Message, NodeId};
 
-/// Returns a message's ID, which consists of its sender, the sender's epoch, and its number within
-/// that epoch.
-#[must_use]
-pub fn id(envelope: &Envelope) -> String {
+/// Returns a message's ID. It consists of the sender, the sender's epoch (its number of starts),
+/// and the message's sequence number within that epoch.
+pub(crate) fn id(envelope: &Envelope) -> String {
     format!("{}/{}/{}", envelope.from, envelope.epoch, envelope.number)
 }
 
-/// Formats what caused a message to be sent: either the ID of a received message, or text such as
-/// `boot`, `tick`, `client #4`, `disk 7` or `machine`. A message ID includes the sender's epoch
-/// (its number of starts), which `epoch_of` looks up. The newest epoch is always the right one,
-/// because nodes ignore messages from earlier epochs.
-#[must_use]
-pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> String {
+/// Formats what caused a message to be sent. This is either the ID of a received message, or text
+/// such as `boot`, `tick`, `client #4`, `disk 7` or `machine`.
+///
+/// A message ID includes the sender's epoch (its number of starts), but `cause` doesn't record it.
+/// `epoch_of` supplies the sender's newest epoch instead. That is always the right one, because
+/// nodes ignore messages from earlier epochs.
+pub(crate) fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> String {
     match cause {
         Cause::Message { from, number, .. } => {
             format!("{from}/{}/{number}", epoch_of(*from).unwrap_or_default())
@@ -28,9 +28,9 @@ pub fn cause(cause: &Cause, epoch_of: impl Fn(NodeId) -> Option<Epoch>) -> Strin
     }
 }
 
-/// Converts a message to a JSON object, including its cause if known.
-#[must_use]
-pub fn message(envelope: &Envelope, cause: Option<String>) -> Json {
+/// Converts a message to a JSON object. `cause` names the input that made the node send the
+/// message, if known.
+pub(crate) fn message(envelope: &Envelope, cause: Option<String>) -> Json {
     let mut fields: Vec<(&'static str, Json)> = vec![("id", id(envelope).into())];
     fields.extend(cause.map(|cause| ("cause", cause.into())));
     fields.extend([

@@ -19,12 +19,11 @@ use crate::raft::event::StepDownReason;
 use crate::raft::{Base, Digest, Index, LogPosition, NodeId, Recovered, Term};
 
 /// The version of the trace format, which is included in each `boot` line.
-pub const VERSION: u64 = 1;
+pub(crate) const VERSION: u64 = 1;
 
 /// Returns the 128-bit xxh3 hash that identifies a command in a trace. A no-op entry is hashed as
 /// an empty command.
-#[must_use]
-pub fn command_hash(command: &[u8]) -> Digest {
+pub(crate) fn command_hash(command: &[u8]) -> Digest {
     Digest(xxh3_128(command))
 }
 
@@ -132,7 +131,7 @@ pub enum TraceRecord {
     },
     /// The node stopped as if its process had been killed, losing all unsynced data.
     Crash {
-        /// The reason, if the node halted by itself.
+        /// Why the node halted, if it did so by itself.
         reason: Option<String>,
     },
     /// The node shut down cleanly, so everything that it stored is durable.
@@ -174,9 +173,8 @@ impl TraceLine {
 }
 
 impl TraceRecord {
-    /// Creates the first record of a node that starts with the recovered state.
-    #[must_use]
-    pub fn boot(recovered: &Recovered) -> Self {
+    /// Creates the `boot` trace record for a node that starts from the `recovered` state.
+    pub(crate) fn boot(recovered: &Recovered) -> Self {
         let Recovered { epoch, hard_state, snapshot, base, entries, quarantine, promised: _ } = recovered;
         let snapshot = snapshot.as_ref().map(|meta| meta.last);
         let mut base: Base = *base;

@@ -287,7 +287,7 @@ fn propose(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     Ok(vec![("node", id.into()), ("ticket", ticket.0.into())])
 }
 
-/// Requests all membership changes of a `conf` command as a single change.
+/// Runs the `conf` command, which submits a list of membership changes in one request.
 fn change_members(cores: &mut Cores<Recorder>, fields: &mut Fields) -> CommandResult {
     let mut named = |field| {
         let nodes = fields.nodes(field)?.unwrap_or_default();
@@ -449,7 +449,7 @@ fn vote_result(halves: &[Configuration], fields: &mut Fields) -> Result<&'static
     let expected = "true or false for each node that has responded, such as {\"1\":true}";
     let votes = fields.read("votes", expected, |value| by_node(value, Value::as_bool))?.unwrap_or_default();
     let is_won = halves.iter().all(|half| half.is_majority(|voter| votes.get(&voter) == Some(&true)));
-    // The vote is lost if even the outstanding votes could not complete a majority.
+    // The election is lost if it cannot reach a majority even when every remaining node votes yes.
     let is_lost = halves.iter().any(|half| !half.is_majority(|voter| votes.get(&voter) != Some(&false)));
     Ok(match (is_won, is_lost) {
         (true, _) => "won",

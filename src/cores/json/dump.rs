@@ -28,7 +28,7 @@ const DEFAULT_FIELDS: [&str; 15] = [
     "heartbeat_in_ticks",
 ];
 
-/// The fields that can be requested in addition to the default node fields.
+/// The node fields that a dump includes only on request.
 const MORE_FIELDS: [&str; 11] = [
     "voters_before",
     "members_index",
@@ -120,7 +120,7 @@ fn is_leader(status: &Status) -> bool {
     status.role == Role::Leader
 }
 
-/// Returns a value of the election timer, or `null` for a leader or a crashed node.
+/// Returns the election timer field that `ticks` selects, or `null` for a leader or a crashed node.
 fn election_timer(status: Option<&Status>, ticks: impl Fn(&Status) -> Ticks) -> Json {
     status.filter(|status| !is_leader(status)).map(ticks).into()
 }

@@ -14,7 +14,7 @@ use crate::raft::{MessageKind, NodeId};
 use crate::util::codec::describe_json_error;
 use crate::util::text::without_bom;
 
-/// The maximum number of characters of an invalid value that its error message repeats.
+/// Error messages quote at most this many characters of an invalid value.
 const ECHO_CHARS_MAX: usize = 100;
 
 /// The fields of a command that have not yet been read.

@@ -1,6 +1,6 @@
-//! Records the effects of a command for its response.
+//! Records the effects of a JSON command, so that its response can list them.
 //!
-//! Each effect appears in exactly one response: that of the command that caused it.
+//! Each effect is listed exactly once, in the response to the command that caused it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,8 +49,8 @@ impl Recorder {
         let sent = std::mem::take(&mut self.sent);
         let is_new = |envelope: &&Envelope| sent.contains(&id(envelope));
         let sent = wire.iter().filter(is_new).map(|envelope| (envelope.message.kind(), self.json(envelope))).collect();
-        // Drop the causes of messages that are no longer in flight. Do so only occasionally,
-        // because scanning many messages is expensive.
+        // Remove messages from `causes` once they are no longer in flight. This scans every
+        // message, so do it only occasionally.
         if self.causes.len() > 2 * wire.len() + 100 {
             let on_wire: BTreeSet<_> = wire.iter().map(id).collect();
             self.causes.retain(|id, _| on_wire.contains(id));

@@ -181,8 +181,8 @@ fn snapshot_command_fails_when_state_exceeds_size_limit() {
     assert!(response.contains(r#""code":"snapshot_too_large""#), "{response}");
 }
 
-/// The documentation must list exactly the error codes that the `errors` golden session produces,
-/// plus two codes that would take too long to trigger there.
+/// The documentation must list every error code and no others. The `errors` golden session produces
+/// all but two of them, which would take too long to trigger.
 #[test]
 fn every_json_command_error_code_is_documented() {
     let text = fs::read_to_string(root("docs/internals/core-harness.md")).unwrap();

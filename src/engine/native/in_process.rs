@@ -278,7 +278,7 @@ impl Tasks {
             machine: Arc::clone(&self.spec.machine),
             clock: service.spec.clock.clone(),
             idle_timer: Timer::default(),
-            connect: Box::new(move |epoch, _| mesh.attach(id, epoch)),
+            connect: Box::new(move |_, _| mesh.attach(id)),
             disk_faults: service.spec.disk.clone(),
             observer: self.observer.clone(),
             wants_commands: Box::new(move |_| is_followed() && is_wanted.as_ref().is_none_or(|is_wanted| is_wanted())),

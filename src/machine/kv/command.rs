@@ -49,30 +49,30 @@ const PREVIEW_ENTRIES: usize = 8;
 pub enum KvCommand {
     /// Sets the value of a key.
     Set {
-        /// At most [`KEY_MAX`] bytes.
+        /// The key, at most [`KEY_MAX`] bytes long.
         key: Bytes,
-        /// At most [`VALUE_MAX`] bytes.
+        /// The value, at most [`VALUE_MAX`] bytes long.
         value: Bytes,
     },
     /// Removes a key.
     Delete {
-        /// At most [`KEY_MAX`] bytes.
+        /// The key, at most [`KEY_MAX`] bytes long.
         key: Bytes,
     },
     /// Compare-and-swap: sets a key only if it has the expected value.
     Cas {
-        /// At most [`KEY_MAX`] bytes.
+        /// The key, at most [`KEY_MAX`] bytes long.
         key: Bytes,
         /// The expected value, or `None` if the key must not exist.
         expected: Option<Bytes>,
-        /// At most [`VALUE_MAX`] bytes.
+        /// The new value, at most [`VALUE_MAX`] bytes long.
         new: Bytes,
     },
     /// Increments a value stored as a decimal 64-bit integer. A missing key counts as 0.
     Incr {
-        /// At most [`KEY_MAX`] bytes.
+        /// The key, at most [`KEY_MAX`] bytes long.
         key: Bytes,
-        /// May be negative.
+        /// The amount to add, which may be negative.
         delta: i64,
     },
 }
@@ -82,12 +82,12 @@ pub enum KvCommand {
 pub enum KvQuery {
     /// Returns the value of a key.
     Get {
-        /// At most [`KEY_MAX`] bytes.
+        /// The key, at most [`KEY_MAX`] bytes long.
         key: Bytes,
     },
     /// Returns the entries whose keys start with a prefix.
     List {
-        /// Empty for all keys.
+        /// The prefix of the keys to list. An empty prefix matches all keys.
         prefix: Bytes,
         /// Maximum number of entries, from 1 to [`LIST_MAX`].
         limit: u64,
@@ -127,7 +127,7 @@ pub enum KvError {
     /// The format version is unknown: a newer release or another program wrote the input.
     #[error("request of format {0}, this store reads format {FORMAT_VERSION}")]
     Version(u8),
-    /// The bytes after the version cannot be decoded.
+    /// The bytes after the format version cannot be decoded.
     #[error("malformed request")]
     Malformed,
     /// A key longer than [`KEY_MAX`].
@@ -182,7 +182,8 @@ impl KvCommand {
 
     /// Borrows the key and value of an encoded [`Self::Set`], or returns `None` if it isn't one.
     pub(super) fn borrow_set(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-        /// Mirrors the encoding of the first variant of [`KvCommand`].
+        /// A borrowing version of [`KvCommand`] with only its first variant. It has the same
+        /// encoding.
         #[derive(Deserialize)]
         enum Borrowed<'a> {
             Set(&'a [u8], &'a [u8]),
@@ -387,7 +388,8 @@ fn try_mask(described: &str) -> Option<String> {
     Some(format!("{keyword} {key}{}", values.concat()))
 }
 
-/// Splits off the first word. Returns its text, its original length in bytes, and the remainder.
+/// Splits off the first word of a formatted command, in which words may be truncated. Returns the
+/// word as shown, its length in bytes before truncation, and the rest of the line.
 fn split_first_word(line: &str) -> Option<((&str, usize), &str)> {
     let end = if line.starts_with('"') {
         let mut is_escaped = false;

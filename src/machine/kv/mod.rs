@@ -62,8 +62,8 @@ impl CommandSet for KvCommands {
         query.map_err(|error| error.message)
     }
 
-    /// Treats a single argument as a complete line. Otherwise, quotes arguments that are empty or
-    /// contain whitespace.
+    /// Joins command-line words into one line. A single word is taken to be the complete line.
+    /// Otherwise, words that are empty or contain whitespace are quoted.
     fn join_words(&self, words: &[String]) -> String {
         let quoted = |word: &String| {
             let is_quoted = word.starts_with(['"', '\'']);

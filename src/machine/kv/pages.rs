@@ -22,7 +22,7 @@ const PAGE_PAIRS: usize = 32;
 
 type Page = Arc<[u8]>;
 
-/// A sorted map from keys to values whose clones are cheap.
+/// A sorted key-value map that is cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
     /// The pages, keyed by the lowest key that each may contain.

@@ -88,7 +88,7 @@ fn node_parses_and_formats_commands_unknown_to_console() {
     let reply = Translation::Reply(amount(5)).translate(node).unwrap();
     assert_eq!(console.describe_reply(&reply), node.describe_reply(&amount(5)));
     assert_eq!(console.reply_value(&reply), node.reply_value(&amount(5)));
-    // A reply that a node hasn't formatted is shown as raw bytes.
+    // The console relies on a node to format replies. It shows an unformatted reply as raw bytes.
     assert_eq!(console.describe_reply(&[0xff]), "0xff");
 }
 
@@ -160,8 +160,9 @@ fn apply_context_has_log_position_and_monotonic_time() {
     // The clock restarts with the process, so it is now behind the last command's time.
     let second = ApplyContext::new(4, 2, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(7)), [first, second]);
-    // This leader's clock is ahead of the last command's time. The command time still doesn't
-    // advance, because no time has passed on that clock since the leader saw the last command.
+    // This leader's clock is ahead of the previous command's timestamp, yet the new command gets
+    // the same timestamp. A leader adds only the time that has elapsed since it saw the previous
+    // command, which is zero here.
     let third = ApplyContext::new(6, 3, seconds(50));
     assert_eq!(run_once(&mut disk, seconds(51)), [first, second, third]);
 }

@@ -47,7 +47,7 @@ impl Replica {
         value
     }
 
-    /// Returns a copy of the replica that was restored from a snapshot.
+    /// Snapshots this replica, and restores the snapshot into a new replica.
     fn restored(&self) -> Self {
         let mut state = empty();
         state.restore(&mut body(&self.state).as_slice()).unwrap();
@@ -180,13 +180,13 @@ fn snapshot_without_sessions_equals_state_machine_snapshot() {
     let mut state = empty();
     state.restore(&mut old_body.as_slice()).unwrap();
     assert_eq!((state.digest(), body(&state)), (machine.digest(), old_body));
-    // This body is shorter than the magic prefix of a snapshot with sessions.
+    // A body that is too short to hold the session table's magic prefix must give an error.
     let mut bare = empty();
     assert!(bare.restore(&mut &b"cut"[..]).is_err());
 }
 
 #[test]
-fn session_snapshot_that_is_newer_or_truncated_is_rejected() {
+fn restore_rejects_truncated_or_newer_format_session_snapshot() {
     let mut replica = Replica::new();
     let session = replica.open();
     replica.incr(session, 1, 1);
@@ -199,8 +199,11 @@ fn session_snapshot_that_is_newer_or_truncated_is_rejected() {
     assert!(empty().restore(&mut newer.as_slice()).unwrap_err().to_string().contains("newer version"));
 }
 
-/// Generates session entries. Each tuple holds which of the opened sessions to use, the sequence
-/// number, the lowest sequence number still awaiting a reply, and the elapsed seconds.
+/// Generates session entries. Each tuple holds:
+/// - which of the opened sessions to use
+/// - the sequence number
+/// - the lowest sequence number still awaiting a reply
+/// - the elapsed seconds
 fn entries() -> impl Strategy<Value = Vec<(Option<usize>, u64, u64, u64)>> {
     prop::collection::vec((prop::option::weighted(0.9, 0..6_usize), 1..8_u64, 1..4_u64, 0..4_u64), 1..120)
 }

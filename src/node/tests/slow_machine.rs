@@ -142,7 +142,7 @@ fn slow_commands_do_not_delay_heartbeats() {
 }
 
 #[test]
-fn reads_and_state_copies_run_between_slow_commands() {
+fn read_and_freeze_requests_are_served_between_slow_commands() {
     let mut cluster = SlowCluster::new(|options| options.snapshot_entries = 4);
     cluster.submit(1..9);
     let query = Bytes::new();
@@ -153,8 +153,8 @@ fn reads_and_state_copies_run_between_slow_commands() {
     cluster.ticks(2 * COMMAND_TICKS);
     cluster.turn(0, vec![NodeInput::Read { by_lease: false, ticket: Ticket(22), query }]);
     cluster.ticks(12 * COMMAND_TICKS);
-    // The reply value counts the applied commands. The index is one higher because of the leader's
-    // no-op entry.
+    // Each reply is (log index, number of applied commands). The index exceeds the count by one,
+    // because the log starts with the leader's no-op entry.
     assert_eq!(cluster.reply(20), Some((Index(2), 1)), "a local read waits only for the current command");
     assert_eq!(cluster.reply(22), Some((Index(9), 8)), "a linearizable read sees all committed commands");
     assert_eq!(cluster.reply(8), Some((Index(9), 8)));
@@ -226,7 +226,8 @@ fn state_machine_superseded_by_snapshot_is_discarded() {
             _ => {}
         });
     }
-    // The old state machine has entries to apply, and the new one has the query to answer.
+    // Two state machines are now in the background. The one from before the snapshot still has
+    // entries to apply. The one restored from the snapshot has the query to answer.
     assert_eq!((in_background.len(), node.applied()), (2, Index(5)));
     for mut machine in in_background {
         machine.work(&mut || true);

@@ -115,7 +115,7 @@ fn traced_messages_serialize_with_id_and_cause() {
 }
 
 #[test]
-fn trace_json_encodes_large_numbers_and_bytes_safely() {
+fn trace_json_encodes_large_numbers_as_strings_and_binary_as_base64() {
     assert_eq!(text(&Json::Number(1 << 53)), "9007199254740992");
     assert_eq!(text(&Json::Number((1 << 53) + 1)), "\"9007199254740993\"");
     assert_eq!(text(&Json::bytes("ä\u{1b}\"".as_bytes())), "\"ä\\u001b\\\"\"");
@@ -182,7 +182,7 @@ fn names(lines: &Receiver<TraceLine>) -> Vec<String> {
 }
 
 #[test]
-fn votes_are_traced_when_durable_and_entries_when_appended() {
+fn vote_is_traced_after_sync_but_append_is_traced_immediately() {
     let (sender, lines) = sync_channel(1_000);
     let mut single = SingleNode::new(&TraceSink::new(sender, false));
     single.elect();
@@ -202,7 +202,7 @@ fn votes_are_traced_when_durable_and_entries_when_appended() {
 }
 
 #[test]
-fn full_trace_queue_records_gap_and_keeps_sequence_numbers() {
+fn trace_queue_overflow_writes_gap_record_without_skipping_numbers() {
     let (sender, lines) = sync_channel(2);
     let sink = TraceSink::new(sender, false);
     let mut single = SingleNode::new(&sink);
@@ -218,7 +218,8 @@ fn full_trace_queue_records_gap_and_keeps_sequence_numbers() {
     let traced: Vec<_> = lines.try_iter().map(|line| (line.seq, line.record)).collect();
     assert_eq!(traced, [(3, TraceRecord::Gap { lost: 5 }), (4, TraceRecord::Crash { reason: None })]);
     assert_eq!(sink.last_gaps(), []);
-    // Restart the node so that the trace ends with dropped records, which no later line can report.
+    // Restart the node and overflow the trace queue again. This time no line follows the dropped
+    // ones, so only `last_gaps` can report them.
     drop(SingleNode::new(&sink));
     let mut single = SingleNode::new(&sink);
     single.elect();

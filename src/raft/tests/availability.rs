@@ -129,9 +129,9 @@ fn majority_recovers_within_two_timeouts_of_partition() {
     assert!(worst > timeout() / 2, "losing the leader should cause a noticeable gap: {worst}");
 }
 
-/// Cuts a single link, or all links of one node in one direction. The cases include the partial
-/// partition from the Cloudflare outage. Recovery may take a fourth election timeout if the vote
-/// splits.
+/// Each case cuts one link, or all of a node's incoming or outgoing links. One case separates the
+/// leader from a single follower, as in Cloudflare's 2020 etcd outage. A split vote may add a
+/// fourth election timeout.
 #[test]
 #[ignore = "slow"]
 fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
@@ -143,7 +143,8 @@ fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
             shapes.push(links(count).filter(|(from, _)| *from == id).collect());
             shapes.push(links(count).filter(|(_, to)| *to == id).collect());
         }
-        // Disconnect one follower from the leader, while all other nodes can reach both.
+        // Cut the link between the leader and one follower. All other nodes can still reach both of
+        // them.
         shapes.push(both_ways([(1, 2)]));
         for shape in shapes {
             for seed in 0..12 {
@@ -161,8 +162,8 @@ fn cluster_recovers_from_one_way_cuts_within_three_timeouts() {
     assert_eq!(changed, BTreeSet::from([0, 1]));
 }
 
-/// The availability bounds depend on CheckQuorum: without it, a leader that can send but not
-/// receive keeps its followers forever.
+/// Shows that availability depends on CheckQuorum. Without it, a leader that can send but not
+/// receive never steps down, and its heartbeats prevent a new election.
 #[test]
 fn unreachable_leader_blocks_writes_without_check_quorum() {
     for seed in 0..12 {
@@ -175,7 +176,8 @@ fn unreachable_leader_blocks_writes_without_check_quorum() {
     }
 }
 
-/// Covers a star topology around a node other than the leader, and a chain topology.
+/// In the star, nodes can only reach one hub, which is not the leader. In the chain, they can only
+/// reach their neighbors.
 #[test]
 fn star_and_chain_topologies_recover_within_four_timeouts() {
     let mut elected = 0;
@@ -199,7 +201,7 @@ fn star_and_chain_topologies_recover_within_four_timeouts() {
 }
 
 #[test]
-fn ticks_reported_as_skippable_produce_no_effects() {
+fn node_emits_nothing_during_the_ticks_it_reports_as_idle() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     let mut longest = [0; 3];

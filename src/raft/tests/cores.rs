@@ -163,7 +163,7 @@ pub(crate) struct Recorder {
     hidden: BTreeSet<String>,
     /// The transcript line number of the message currently being handled, if any.
     handling: Option<usize>,
-    /// Whether to omit the current message from the transcript if handling it changes nothing.
+    /// Whether the message being handled is left out of the transcript when it has no effect.
     quiet: bool,
 }
 

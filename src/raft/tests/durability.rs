@@ -81,7 +81,7 @@ fn vote_request_waits_for_log_sync() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
-    // The write with the entries is stuck, so no later write can complete.
+    // The new entries are still waiting for the disk, and any later write queues behind them.
     cores.tick(n(1), 14);
     cores.sync(n(1), 1);
     cores.campaign(n(1));
@@ -160,7 +160,7 @@ fn rewritten_entries_need_their_own_sync() {
 }
 
 #[test]
-fn sync_completions_may_arrive_out_of_order() {
+fn out_of_order_sync_completions_never_lower_durable_index() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     for last in 2..=4 {
@@ -179,7 +179,8 @@ fn leader_counts_own_entry_toward_commit_only_after_sync() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
-    // One follower plus the leader's unsynced copy is not a majority.
+    // Only n2 will have the entry on disk. The leader's copy is not synced, so there is no majority
+    // yet.
     let to_n2 = cores.take_one_sent(n(1), n(2));
     cores.wire.clear();
     cores.deliver_message(to_n2);
@@ -190,7 +191,7 @@ fn leader_counts_own_entry_toward_commit_only_after_sync() {
 }
 
 #[test]
-fn leader_commits_but_delays_apply_until_sync() {
+fn leader_applies_committed_entry_only_after_its_own_disk_syncs() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     cores.hold_disk(n(1));
     cores.propose(n(1), "x");
@@ -223,8 +224,8 @@ fn restarted_leader_never_reuses_position_of_unsynced_entry() {
     cores.wire.clear();
     cores.restart(n(1));
     assert_eq!(cores.terms(n(1)), [1, 2], "n1 should have lost 3@2, which n2 still has");
-    // n1 must win a new term before it writes index 3 again. The safety checker compares all
-    // entries ever written.
+    // n1 must win a new term before it writes index 3 again. If it wrote a different entry 3 in
+    // term 2, the safety checker would panic.
     let refused = cores.propose(n(1), "y");
     assert!(matches!(cores.answer(n(1), refused), Some(Outcome::NotLeader { .. })));
     cores.campaign(n(1));
@@ -238,8 +239,8 @@ fn restarted_leader_never_reuses_position_of_unsynced_entry() {
 
 #[test]
 fn failed_sync_withholds_messages_that_depend_on_it() {
-    // After a failed sync, the store is poisoned and the node halts. The core only has to hold back
-    // everything that depends on the write.
+    // To the core, a failed sync is a write that never completes. It must not send any message that
+    // depends on that write. Halting the node is handled outside the core.
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 2, request_vote(LogPosition::new(1, 1)));
@@ -301,7 +302,7 @@ fn leader_notifies_follower_that_unknowingly_lost_entries() {
             is_first = false;
             cores.wire.clear();
         }
-        // Hold back entries, which would repair the log immediately.
+        // Do not deliver AppendEntries, because they would repair the log immediately.
         cores.deliver_where(|message| message.message.kind() != MessageKind::AppendEntries);
         if cores.status(n(2)).quarantined {
             break;

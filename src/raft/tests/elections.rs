@@ -108,8 +108,8 @@ fn starting_pre_vote_forgets_leader_and_earlier_votes() {
 
 #[test]
 fn pre_candidates_do_not_block_each_other() {
-    // A pre-candidate that still trusted the dead leader would refuse every other candidate forever
-    // (etcd#8334).
+    // A pre-candidate must forget the dead leader. Otherwise it would refuse every other candidate
+    // forever (etcd#8334).
     let mut cores = cluster_with_leader();
     cores.run(20);
     cores.crash(n(1));
@@ -132,9 +132,9 @@ fn leader_ignores_late_pre_vote_replies() {
 }
 
 #[test]
-fn follower_grants_pre_vote_to_own_leader() {
-    // The leader restarts and campaigns again. Leader stickiness must not make its followers refuse
-    // the very node that they follow.
+fn follower_grants_pre_vote_to_its_restarted_leader() {
+    // The leader restarts and campaigns again. Followers normally refuse candidates while they have
+    // a leader, but not when the candidate is that leader.
     let mut cores = cluster_with_leader();
     cores.run(10);
     cores.crash(n(1));
@@ -146,7 +146,8 @@ fn follower_grants_pre_vote_to_own_leader() {
 #[test]
 fn stale_leader_learns_newer_term() {
     let mut cores = cluster_with_leader();
-    // n3 reached a higher term behind a one-way link, and rejects its leader.
+    // Put n3 in a higher term, as if it had campaigned while cut off. It now rejects the leader's
+    // heartbeats.
     cores.set_term(n(3), Term(6));
     cores.tick(n(1), 5);
     cores.deliver_where(|message| message.to == n(3));
@@ -266,7 +267,7 @@ fn majority_is_more_than_half_for_every_cluster_size() {
 }
 
 #[test]
-fn one_two_and_four_node_clusters_commit() {
+fn clusters_of_one_two_and_four_nodes_commit_commands() {
     for count in [1, 2, 4] {
         let mut cores = Cores::new(count);
         cores.elect(n(1));

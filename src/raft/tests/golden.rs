@@ -126,7 +126,8 @@ fn diff(old: &str, new: &str) -> String {
 
 struct Script {
     cores: Option<Cores>,
-    /// The cluster state that the `remember` command saved and `return` restores.
+    /// The cluster state that a script saves with its `remember` command and restores with its
+    /// `return` command.
     saved: Option<Cores>,
 }
 

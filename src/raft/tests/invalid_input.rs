@@ -154,8 +154,8 @@ fn node_with_corrupt_in_memory_entry_acknowledges_nothing() {
 /// Acknowledged entries stay on disk while the leader's copies replace the corrupt ones in memory.
 #[test]
 fn leader_resends_entries_corrupted_in_follower_memory() {
-    // The follower detects the corruption when an AppendEntries carries the chain hash of its
-    // `prev` entry.
+    // The follower detects the corruption when an AppendEntries' `prev_chain` differs from its own
+    // chain hash.
     for corrupt in [&[3][..], &[2, 3], &[0, 3]] {
         let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
         cores.run(5);
@@ -230,8 +230,8 @@ fn follower_with_diverged_state_does_not_become_leader() {
     }
 }
 
-/// Heartbeat rounds restart in every term, so echoing an old term's round could wrongly confirm a
-/// read in the new term.
+/// Heartbeat rounds are numbered afresh in every term. A reply that echoed a round number from an
+/// old term could wrongly confirm a read in the new term.
 #[test]
 fn reply_to_stale_leader_does_not_echo_heartbeat_round() {
     let mut cores = three_nodes(&[1]);

@@ -117,7 +117,7 @@ fn overdue_ticks_do_not_make_follower_break_leader_lease() {
 }
 
 #[test]
-fn resumed_follower_does_not_campaign_immediately() {
+fn follower_does_not_campaign_right_after_process_suspension() {
     let mut cores = cluster_with_leader();
     let before = cores.node(n(2)).events.len();
     cores.node_mut(n(2)).clock_us += 60_000_000;

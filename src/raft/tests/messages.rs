@@ -7,8 +7,8 @@ use crate::raft::{
 
 use super::cores::{Cores, log_of};
 
-/// Builds an AppendEntries with the entries after `prev` up to `last`, from a leader whose log has
-/// the given terms.
+/// Builds an AppendEntries with the entries at indexes `prev + 1..=last`. `terms` gives the term of
+/// each entry in the leader's log.
 pub(crate) fn append(terms: &[u64], prev: u64, last: u64, commit: u64) -> AppendEntries {
     let log = log_of(terms);
     let before = prev.checked_sub(1).map(|position| &log.entries[position as usize]);

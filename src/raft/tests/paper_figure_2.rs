@@ -25,7 +25,7 @@ fn hard_state_of(cores: &Cores, node: u64) -> HardState {
     cores.node(n(node)).disk.synced.hard_state
 }
 
-// State.
+// The "State" box of Figure 2.
 
 /// "currentTerm: latest term server has seen (initialized to 0 on first boot)"; "votedFor … (or
 /// null if none)"; "log[] … (first index is 1)".

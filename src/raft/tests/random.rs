@@ -30,12 +30,13 @@ struct FaultRates {
     cut: u64,
     data_loss: u64,
     skew: u64,
-    /// The percentage of steps that are ticks. Fewer ticks mean a faster network.
+    /// The percentage of steps that are clock ticks. With fewer ticks, more messages arrive per
+    /// tick, so the network is faster.
     ticks: u64,
     /// The mean number of steps until cut links heal.
     heal: u64,
-    /// A stalled disk syncs with a probability of one in this number, each time its node is picked
-    /// for a step.
+    /// Each time a step picks a node whose disk is stalled, the disk syncs with probability `1 /
+    /// sync`.
     sync: u64,
 }
 
@@ -272,7 +273,8 @@ fn random_faults_preserve_safety_and_liveness() {
     }
 }
 
-/// Events that must each occur in at least one run, to show that the runs have enough coverage.
+/// Events that must each occur in at least one random run. A missing event means that the runs
+/// cover too little.
 const REQUIRED_EVENTS: [&str; 16] = [
     "Truncated",
     "SnapshotTaken",

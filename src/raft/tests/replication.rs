@@ -119,7 +119,7 @@ fn conflict_with_committed_entry_halts_node() {
 fn heartbeat_detects_and_repairs_lost_entries() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.run(10);
-    // n3 loses entries without its store noticing. The next heartbeat detects the loss.
+    // n3 loses entries, and its storage does not report the loss. The next heartbeat detects it.
     cores.lose_from(n(3), Index(2), false);
     cores.tick(n(1), 5);
     let heartbeat = sent(&mut cores, n(3));
@@ -271,7 +271,7 @@ proptest! {
 }
 
 #[test]
-fn leader_detects_empty_follower_log_with_one_probe() {
+fn leader_detects_empty_follower_log_after_one_rejection() {
     let mut cores = cluster_with_logs(&[&[1, 2, 3, 4, 5, 6], &[], &[1]]);
     cores.elect(n(1));
     let probes = |cores: &Cores, id| {
@@ -407,7 +407,7 @@ fn follower_accepts_append_whose_previous_entry_is_compacted() {
         cores.inject_append(n(2), n(1), 1, append(&[1; 6], prev, 6, 5));
         assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(6) }, "prev {prev}");
         assert_eq!(cores.status(n(1)).commit, Index(5));
-        // This request lies entirely below the compaction boundary.
+        // All entries in this request are already compacted on the follower.
         cores.inject_append(n(2), n(1), 1, append(&[1; 6], 1, 3, 5));
         assert_eq!(cores.outcome(n(1), n(2)), AppendOutcome::Accepted { match_index: Index(3) });
     }
@@ -479,12 +479,13 @@ fn uncommitted_bytes_limit_blocks_proposals_but_not_leader_no_op() {
 }
 
 #[test]
-fn new_leader_counts_inherited_uncommitted_bytes() {
+fn new_leader_counts_entries_of_earlier_terms_as_uncommitted_bytes() {
     let mut cores = cluster_with_logs(&[&[1, 1, 1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVoteReply);
-    // The backlog is three entries with three-byte commands, plus the no-op.
+    // Three entries and the no-op are uncommitted. Each counts as 48 bytes plus its command, which
+    // is 3 bytes or empty.
     assert_eq!(cores.status(n(1)).uncommitted_bytes, 3 * 51 + 48);
     cores.stabilize();
     assert_eq!(cores.status(n(1)).uncommitted_bytes, 0);
@@ -508,7 +509,7 @@ fn batched_apply_passes_each_entry_to_state_machine_once() {
 }
 
 #[test]
-fn ack_from_follower_with_damaged_log_advances_match_index_but_not_commit() {
+fn ack_from_quarantined_follower_does_not_advance_commit_index() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);

@@ -99,7 +99,8 @@ impl SafetyChecker {
             let known = *self.committed.entry(Index(at)).or_insert(this);
             assert_eq!(known, this, "State Machine Safety: {id} commits another entry {at}");
         }
-        // The leader may have been deposed between the commit and this event, so compare terms.
+        // The checks below apply only to a leader that is still in the event's term. The node may
+        // have been deposed since it committed.
         if raft.is_leader() && raft.current_term() == term {
             let Some(entry) = raft.entry(index) else { return };
             // A node that lost an acknowledged entry still counts as holding it. This is safe
@@ -121,8 +122,8 @@ impl SafetyChecker {
         }
     }
 
-    /// Checks that the term, vote and entries that a message depends on are durable when the
-    /// message is sent.
+    /// Checks an outgoing message. The term, vote and entries that it depends on must already be
+    /// durable.
     pub(crate) fn check_send(&mut self, envelope: &Envelope, disk: &Stored) {
         let Envelope { from, to, term, message, .. } = envelope;
         let durable = disk.hard_state;

@@ -1,7 +1,8 @@
-//! Tests of election time and term usage with persistently slow disks and networks.
+//! Tests of how much time and how many terms an election takes when disks and networks are always
+//! slow.
 //!
-//! Each disk completes one group of writes at a time, after a fixed delay. A message takes half a
-//! round trip plus up to 25 % jitter, and queues behind earlier messages on a narrow link. Time is
+//! A disk syncs its queued writes together, after a fixed delay. A message takes half a round trip
+//! plus up to 25 % jitter. On a low-bandwidth link, it also queues behind earlier messages. Time is
 //! simulated in ticks, so the tests never sleep.
 
 use std::collections::BTreeMap;
@@ -25,14 +26,15 @@ struct SlowCluster {
     round_trip_ticks: Ticks,
     /// A paused node, if any. Its clock stops, and messages to it are delayed.
     paused: Option<NodeId>,
-    /// The completion tick and number of writes of each disk's current sync.
+    /// The sync in progress on each disk, as (tick at which it completes, number of writes).
     syncing: BTreeMap<NodeId, (Ticks, usize)>,
     in_flight: Vec<(Ticks, Envelope)>,
     /// The bandwidth of each link.
     bytes_per_tick: u64,
-    /// For each link: when it finishes sending its queued messages, and the arrival tick of its
-    /// last message. The first value is in ticks multiplied by `bytes_per_tick`, which avoids
-    /// rounding.
+    /// Two times for each link:
+    /// - When it finishes sending its queued messages. This is in units of `1 / bytes_per_tick`
+    ///   ticks, to avoid rounding.
+    /// - The tick at which its last message arrives.
     links: BTreeMap<(NodeId, NodeId), (u64, Ticks)>,
 }
 
@@ -139,8 +141,8 @@ impl SlowCluster {
     }
 }
 
-/// A cluster's disk and network latency in real time. `pace` is the ratio of cluster time to real
-/// time.
+/// A cluster's disk and network latency, in real time. `pace` is how fast the nodes' clocks run
+/// relative to real time.
 #[derive(Clone, Copy, Debug)]
 struct Latency {
     write_ms: u64,
@@ -153,8 +155,7 @@ impl Latency {
         real_ms * self.pace.0 / self.pace.1 / TICK_MS
     }
 
-    /// Returns the election deadline in ticks: 3 s plus twenty times the sum of one write and one
-    /// round trip.
+    /// Returns how many ticks an election may take: 3 s + 20 × (disk write + round trip).
     fn bound(self) -> Ticks {
         300 + 20 * self.ticks(self.write_ms + self.round_trip_ms)
     }
@@ -167,9 +168,10 @@ impl Latency {
 /// The maximum number of terms that an election may take.
 const TERMS_MAX: u64 = 8;
 
-/// Prints a table with `--nocapture`: rows are disk latencies and columns are round trips. Each
-/// cell shows the longest time and the most terms until a new leader commits its first entry, after
-/// startup or a leader crash.
+/// Measures how long a new leader takes to commit its first entry, after startup or a leader crash.
+///
+/// Run with `--nocapture` to see a table. Rows are disk latencies and columns are round-trip times.
+/// Each cell shows the worst time and the worst number of terms.
 #[test]
 #[expect(clippy::print_stdout, reason = "prints a table for `--nocapture`")]
 #[ignore = "slow"]
@@ -216,8 +218,8 @@ fn leader_stays_in_office_through_200_ms_process_pauses() {
             slow.paused = slow.cores.leader();
             (0..20).for_each(|_| slow.tick());
             slow.paused = None;
-            // Run until the next heartbeat has arrived, and vary where in the heartbeat interval
-            // the next pause starts.
+            // Run until the next heartbeat has arrived. Add a few ticks, so that each pause starts
+            // at a different point between heartbeats.
             (0..=timing.heartbeat_ticks + pause % timing.heartbeat_ticks).for_each(|_| slow.tick());
         }
         slow.highest_term() - term

@@ -168,7 +168,7 @@ fn losing_the_leader_aborts_local_and_forwarded_reads() {
 fn lost_forwarded_reads_expire_oldest_first() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
-    // The caller chooses the tickets, so they need not increase.
+    // A `Ticket` is a request ID chosen by the caller, so a later read may have a lower one.
     cores.step(n(2), Input::Read(crate::raft::Ticket(900)));
     cores.wire.clear();
     cores.run(60);
@@ -506,7 +506,7 @@ fn slightly_lagging_follower_needs_no_snapshot() {
 }
 
 #[test]
-fn leader_sends_snapshot_when_lost_entries_were_compacted() {
+fn leader_sends_snapshot_when_undelivered_entries_were_compacted() {
     let mut cores = Cores::with(3, |options| {
         options.keep_entries = 0;
         options.window_messages = 2;

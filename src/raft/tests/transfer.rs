@@ -28,7 +28,7 @@ fn cluster_with_leader(count: u64) -> Cores {
 }
 
 #[test]
-fn leadership_transfers_to_named_or_most_current_follower() {
+fn leadership_transfers_to_named_or_most_up_to_date_follower() {
     for (to, winner) in [(Some(n(3)), n(3)), (None, n(2))] {
         let mut cores = cluster_with_leader(3);
         if to.is_none() {
@@ -215,7 +215,7 @@ fn leadership_transfer_pauses_appends_until_target_catches_up() {
 
 /// A `TimeoutNow` message may be delayed or come from the wrong node.
 #[test]
-fn transfer_target_campaigns_only_if_up_to_date_and_asked_by_current_leader() {
+fn transfer_target_campaigns_only_if_caught_up_and_asked_by_leader() {
     let campaigns = |from: u64, term: u64, last: LogPosition| {
         let mut cores = cluster_with_leader(3);
         cores.inject(n(from), n(2), term, Message::TimeoutNow { last });

@@ -23,7 +23,7 @@ fn three_nodes() -> Cores {
     cores
 }
 
-/// Reports the versions that the connected peers support to the leader, and runs for 10 ticks.
+/// Tells the leader which log format version each connected peer supports, then runs for 10 ticks.
 fn connect(cores: &mut Cores, leader: u64, supported: &[(u64, u16)]) {
     let versions: BTreeMap<_, _> = supported.iter().map(|(node, version)| (n(*node), *version)).collect();
     cores.step(n(leader), Input::Versions(versions));
@@ -87,14 +87,14 @@ fn log_format_version_survives_restarts_snapshots_and_elections() {
         cores.restart(n(id));
         assert_eq!(log_version(&cores, id).version, VERSION, "n{id}");
     }
-    // The new leader has received no version reports from its peers.
+    // The new leader has not been told which log format versions its peers support.
     cores.elect(n(2));
     assert!(try_open_session(&mut cores, 2, 101));
     assert_eq!(cores.status(n(2)).configuration.index(), members.index(), "the log version should be raised only once");
 }
 
 #[test]
-fn member_of_unknown_version_blocks_adding_nodes_until_removed() {
+fn adding_node_is_refused_while_a_member_has_unknown_version() {
     let mut cores = three_nodes();
     cores.crash(n(3));
     connect(&mut cores, 1, &[(2, VERSION)]);

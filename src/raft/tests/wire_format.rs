@@ -27,7 +27,8 @@ fn joint() -> Configuration {
     Configuration::first(3).changed(&[add, MemberChange::Promote(NodeId(4))]).unwrap()
 }
 
-/// Returns the configuration with log version 5 that the leader of a new cluster appends.
+/// Returns the configuration that a new cluster's leader appends to upgrade the log format to
+/// version 5.
 fn with_log_version() -> Configuration {
     let mut cores = Cores::with(1, |options| options.log_version = 1);
     cores.elect(n(1));
@@ -52,7 +53,8 @@ fn snapshot(last: LogPosition) -> SnapshotMeta {
     }
 }
 
-/// Returns one message of each kind and outcome, with integers of every encoded length.
+/// Returns one message of each kind and outcome. Integers have a variable-length encoding, so the
+/// values cover every length.
 fn messages() -> Vec<(&'static str, Message)> {
     let last = LogPosition::new(300, 7);
     let entry = |index, kind, command: &'static [u8]| {

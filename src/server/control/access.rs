@@ -6,8 +6,7 @@ use crate::model::policy::{Armed, ChaosKeys, Forbidden};
 use crate::util::mutants::mutant;
 
 /// Returns the access level that a request requires.
-#[must_use]
-pub const fn required_access(request: &ControlRequest) -> Access {
+pub(crate) const fn required_access(request: &ControlRequest) -> Access {
     match request {
         ControlRequest::Read { .. }
         | ControlRequest::Translate(_)
@@ -18,7 +17,8 @@ pub const fn required_access(request: &ControlRequest) -> Access {
         | ControlRequest::InSession(_)
         | ControlRequest::Transfer { .. }
         | ControlRequest::ChangeMembers { .. }
-        // A viewer may read one value at a time, but copying the whole state requires more.
+        // A backup changes nothing, but it exposes the whole state, so it needs operator access. A
+        // viewer may only read one value at a time.
         | ControlRequest::BeginBackup
         | ControlRequest::ReadBackup { .. } => Access::Operator,
         ControlRequest::Fault(_)
@@ -30,10 +30,9 @@ pub const fn required_access(request: &ControlRequest) -> Access {
     }
 }
 
-/// Returns the access level that the session must first unlock with an `Arm` request, if `request`
-/// needs that.
-#[must_use]
-pub const fn required_arming(request: &ControlRequest) -> Option<Access> {
+/// Returns the access level that must be armed for `request`, or `None` if it needs no arming. A
+/// session arms (unlocks) a level by sending an `Arm` request.
+const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
         ControlRequest::Fault(_) | ControlRequest::FailDisk | ControlRequest::Crash => Some(Access::Chaos),
         ControlRequest::Transfer { .. } | ControlRequest::ChangeMembers { .. } => Some(Access::Operator),
@@ -54,8 +53,7 @@ pub const fn required_arming(request: &ControlRequest) -> Option<Access> {
 
 /// Returns whether a request is written to the audit log. Administrative requests and backups are
 /// audited, but ordinary client commands and reads are not.
-#[must_use]
-pub const fn is_audited(request: &ControlRequest) -> bool {
+pub(crate) const fn is_audited(request: &ControlRequest) -> bool {
     !matches!(
         request,
         ControlRequest::Read { .. }
@@ -67,9 +65,10 @@ pub const fn is_audited(request: &ControlRequest) -> bool {
     )
 }
 
-/// Checks that a connection with the access level `has` may make `request` at `now_ms`. Disruptive
-/// requests also need an unexpired `Arm` request in the session.
-pub fn check(
+/// Checks that a connection may make `request` at `now_ms`. `has` is the connection's access level.
+/// For a disruptive request, the session must also be unlocked by an `Arm` request that has not
+/// expired.
+pub(crate) fn check(
     request: &ControlRequest,
     has: Access,
     keys: ChaosKeys,

@@ -43,11 +43,11 @@ const LINE_BYTES_MAX: u64 = 16 << 10;
 
 /// An action to record in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuditEntry {
+pub(crate) struct AuditEntry {
     /// The actor: `name` if authenticated, `~name` if not, or `node` for the node itself.
     pub actor: String,
     pub address: String,
-    /// The access level of the actor's connection.
+    /// The access level of the connection that made the request.
     pub access: String,
     pub session: u128,
     /// A description of the request or event.
@@ -62,7 +62,7 @@ struct Line {
     /// The version of the line's format. Release 0.1.0 wrote only `format`, not this field.
     #[serde(default)]
     version: u32,
-    /// Deprecated: use `version`. Release 0.1.1 did not write this field.
+    /// The deprecated name for `version`. It is missing from lines written by release 0.1.1.
     #[serde(default)]
     format: u32,
     number: u64,
@@ -95,28 +95,29 @@ pub struct Audit {
 
 /// The audit log's writer thread, which exits when the last [`Audit`] handle is dropped.
 #[derive(Debug)]
-pub struct AuditWriter {
+pub(crate) struct AuditWriter {
     thread: JoinHandle<()>,
 }
 
 impl AuditWriter {
     /// Waits until all entries are on disk. All [`Audit`] handles must be dropped first.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         // The panic hook has already reported any panic in the writer thread.
         let _ = self.thread.join();
     }
 }
 
-/// Buffers audit entries until the data directory is known to belong to this node.
+/// Buffers audit entries during startup. They cannot be written until the node has verified that it
+/// owns the data directory.
 #[derive(Debug)]
-pub struct AuditQueue {
+pub(crate) struct AuditQueue {
     receiver: Receiver<(SystemTime, AuditEntry)>,
     missing: Arc<AtomicU64>,
 }
 
 impl AuditQueue {
     /// Opens or creates the audit log in `dir`, and starts writing the queued entries.
-    pub fn open(self, dir: &Path) -> io::Result<AuditWriter> {
+    pub(crate) fn open(self, dir: &Path) -> io::Result<AuditWriter> {
         let log = Log::open(&dir.join(FILE))?;
         let Self { receiver, missing } = self;
         let thread = std::thread::Builder::new().name("audit".into()).spawn(move || write(log, &receiver, &missing))?;
@@ -126,15 +127,15 @@ impl AuditQueue {
 
 impl Audit {
     /// Creates a handle whose entries are queued until [`AuditQueue::open`] is called.
-    #[must_use]
-    pub fn deferred() -> (Self, AuditQueue) {
+    pub(crate) fn deferred() -> (Self, AuditQueue) {
         let (entries, receiver) = sync_channel(QUEUE_CAPACITY);
         let missing = Arc::<AtomicU64>::default();
         (Self { entries: Some(entries), missing: Arc::clone(&missing) }, AuditQueue { receiver, missing })
     }
 
     /// Opens or creates the audit log in `dir`.
-    pub fn open(dir: &Path) -> io::Result<(Self, AuditWriter)> {
+    #[cfg(test)]
+    pub(crate) fn open(dir: &Path) -> io::Result<(Self, AuditWriter)> {
         let (audit, queue) = Self::deferred();
         Ok((audit, queue.open(dir)?))
     }
@@ -146,7 +147,7 @@ impl Audit {
     }
 
     /// Queues an entry for writing, or counts it as dropped if the queue is full.
-    pub fn record(&self, entry: AuditEntry) {
+    pub(crate) fn record(&self, entry: AuditEntry) {
         let Some(entries) = &self.entries else { return };
         tracing::info!(who = %entry.actor, address = %entry.address, result = %entry.result, "audit: {}", entry.action);
         if entries.try_send((SystemTime::now(), entry)).is_err() {
@@ -249,11 +250,12 @@ impl Log {
     }
 }
 
-/// Verifies the hash chain of an audit log file. Returns the number of lines, or the number of the
-/// first invalid line as the error.
+/// Verifies the hash chain of an audit log file. Returns the line count on success, or the line
+/// number of the first invalid line.
 ///
-/// The first line is not checked, since it may follow a line in a rotated file. A line truncated by
-/// a crash cannot be parsed, but the next line's hash covers it.
+/// Each line holds the hash of the previous one. The first line's hash is not checked, because its
+/// predecessor may be in a rotated file. A crash can leave an unparsable line. That is accepted if
+/// another line follows, whose hash then covers it.
 pub fn verify(text: &str) -> Result<usize, usize> {
     let mut before: Option<&str> = None;
     let lines: Vec<_> = text.lines().collect();
@@ -271,8 +273,7 @@ pub fn verify(text: &str) -> Result<usize, usize> {
 }
 
 /// Returns the audit log files in a data directory, oldest first.
-#[must_use]
-pub fn files(directory: &Path) -> Vec<PathBuf> {
+pub(crate) fn files(directory: &Path) -> Vec<PathBuf> {
     let names = (1..=FILES_KEPT).rev().map(|number| format!("{FILE}.{number}")).chain([FILE.to_owned()]);
     names.map(|name| directory.join(name)).filter(|file| file.is_file()).collect()
 }

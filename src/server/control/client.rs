@@ -27,12 +27,12 @@ use crate::transport::net::Net;
 use crate::transport::tls::Tls;
 
 /// The timeout for establishing a connection to a node.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for the handshake, once connected.
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The connection is dropped if no complete frame arrives for this long. The node is pinged every
 /// second.
-pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The capacity of the queue of received events.
 const EVENT_QUEUE_CAPACITY: usize = 4_096;
@@ -78,11 +78,11 @@ impl fmt::Debug for ConnectionSpec {
 pub struct NodeSnapshot {
     pub connection: ConnectionState,
     pub welcome: Option<Arc<Welcome>>,
-    /// The last state received from the node, possibly from an earlier incarnation.
+    /// The last state received from the node. The node may have restarted since.
     pub node_state: Option<Arc<NodeState>>,
     /// The time at which the last message was received from the node.
     pub last_seen_at: Option<Instant>,
-    /// The earliest time at which the node may have sampled `node_state`.
+    /// A bound on the age of `node_state`: it was up to date at this time or later.
     pub current_at: Option<Instant>,
     /// Whether the node is reached over the network, as opposed to running in this process.
     pub is_remote: bool,
@@ -109,7 +109,7 @@ pub struct NodeClient {
 }
 
 /// A future that resolves to the reply to a request. The caller must apply its own timeout.
-pub struct PendingReply {
+pub(crate) struct PendingReply {
     reply_rx: oneshot::Receiver<Result<ControlReply, RequestError>>,
     sent: Arc<AtomicBool>,
     snapshot: watch::Receiver<NodeSnapshot>,
@@ -117,16 +117,16 @@ pub struct PendingReply {
 
 impl PendingReply {
     /// Returns whether the request is still waiting for a connection.
-    #[must_use]
-    pub fn is_unsent(&self) -> bool {
+    pub(crate) fn is_unsent(&self) -> bool {
         !self.sent.load(Ordering::SeqCst)
     }
 
     /// Stops waiting. Returns the reply if it has just arrived, or else an error that says whether
     /// the request may have taken effect.
-    pub fn give_up(&mut self) -> Result<ControlReply, RequestError> {
-        // Close the channel before reading `sent`. The connection task sets `sent` before it checks
-        // the channel, so a request reported as unsent can never be sent later.
+    pub(crate) fn give_up(&mut self) -> Result<ControlReply, RequestError> {
+        // Close `reply_rx` before reading `sent`. The connection task works in the opposite order:
+        // it sets `sent`, then drops the request if the channel is closed. So if `sent` is false
+        // below, the request will never be sent.
         self.reply_rx.close();
         if let Ok(reply) = self.reply_rx.try_recv() {
             return reply;
@@ -151,14 +151,14 @@ impl Future for PendingReply {
 impl NodeClient {
     /// Sends a request, resending it after reconnections if necessary. Requests reach the node in
     /// the order of these calls, regardless of which reply is awaited first.
-    pub fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> PendingReply {
+    pub(crate) fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> PendingReply {
         let (reply_tx, reply_rx) = oneshot::channel();
         let sent = Arc::new(AtomicBool::new(false));
         if let Err(error) =
             self.requests.try_send(Outgoing { request, if_unchanged, sent: Arc::clone(&sent), reply_tx })
         {
             let why = "too many requests are waiting for this node".into();
-            // This cannot fail, because the receiver is still in scope.
+            // This send cannot fail, because `reply_rx` is still in scope.
             let _ = error.into_inner().reply_tx.send(Err(RequestError { maybe_acted: false, why }));
         }
         PendingReply { reply_rx, sent, snapshot: self.snapshot.clone() }
@@ -175,9 +175,8 @@ impl NodeClient {
         async move { timeout(time_limit, &mut pending).await.unwrap_or_else(|_| pending.give_up()) }
     }
 
-    /// Returns a watch on the latest snapshot of the node.
-    #[must_use]
-    pub const fn snapshot(&self) -> &watch::Receiver<NodeSnapshot> {
+    /// Returns a watch channel with the latest `NodeSnapshot`.
+    pub(crate) const fn snapshot(&self) -> &watch::Receiver<NodeSnapshot> {
         &self.snapshot
     }
 }
@@ -222,12 +221,12 @@ impl Connection {
     }
 
     /// Asks the node to send its state now.
-    pub fn refresh(&self) {
+    pub(crate) fn refresh(&self) {
         self.detail.send_modify(|_| {});
     }
 
     /// Completes when an event is queued, or when the connection is lost after this call.
-    pub fn changed(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let next = Arc::clone(&self.changed).notified_owned();
         let has_events = !self.events.is_empty();
         async move {
@@ -238,11 +237,11 @@ impl Connection {
     }
 
     /// Changes the subscription's level of detail. The setting persists across reconnections.
-    pub fn follow(&self, detail: FollowDetail) {
+    pub(crate) fn follow(&self, detail: FollowDetail) {
         self.detail.send_if_modified(|followed| std::mem::replace(followed, detail) != detail);
     }
 
-    /// Returns a watch on the latest snapshot of the node.
+    /// Returns a watch channel with the latest `NodeSnapshot`.
     #[must_use]
     pub fn snapshot(&self) -> watch::Receiver<NodeSnapshot> {
         self.client.snapshot.clone()

@@ -36,17 +36,19 @@ use crate::transport::tls::CertificateRejection;
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for a write to the node.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The initial and maximum delay between connection attempts. Up to half of it is random jitter.
+/// The initial and the maximum delay between connection attempts. Up to half of each delay is
+/// random jitter.
 const BACK_OFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// How old a node's state can be when the node sends it. Nodes sample their state about 30 times
 /// per second, and send changes at most 20 times per second.
 const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
 /// The maximum number of requests batched into one write.
 const MAX_BATCH: usize = 256;
-/// The minimum interval between updates of the `NodeSnapshot` while only replies are arriving.
+/// Replies update the `NodeSnapshot` at most this often, so that a burst of replies does not keep
+/// waking its watchers.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(10);
-/// The next request number. The counter is global because a session has many connections, and may
-/// open a new one to the same node.
+/// The next request number. Numbers must be unique within a session. A session can open several
+/// connections to the same node, so the counter is global rather than per connection.
 static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(1);
 
 impl NodeSnapshot {
@@ -62,8 +64,8 @@ impl NodeSnapshot {
     }
 }
 
-/// Identifies an incarnation of a node by cluster ID, node ID and epoch. Request numbers are only
-/// meaningful within one incarnation.
+/// Identifies one run of a node: `(cluster ID, node ID, start count)`. A node forgets request
+/// numbers when it restarts, so they are only meaningful within one run.
 type Incarnation = (u128, NodeId, Epoch);
 
 struct PendingRequest {
@@ -200,7 +202,8 @@ impl ConnectionTask {
     /// file changes nothing.
     async fn reload_token(&mut self) {
         let Some(path) = self.spec.token_file.clone() else { return };
-        // A pipe cannot be read twice.
+        // Reload only a regular file. If the path is a pipe, its contents were consumed by the
+        // first read.
         let read = tokio::task::spawn_blocking(move || path.is_file().then(|| Tokens::read(&path))).await;
         if let Ok(Some(Ok(tokens))) = read
             && let Some(holder) = tokens.for_access(self.access)
@@ -259,12 +262,13 @@ impl ConnectionTask {
         Ok(connection)
     }
 
-    /// Fails all requests that were already sent. Called when the node's port is closed: the
-    /// process that received the requests is gone, and a restarted node cannot answer them.
+    /// Fails all requests that were sent but not answered. Called when nothing listens on the
+    /// node's port any more. That means the process that received the requests is gone, and a
+    /// restarted node cannot answer them.
     fn fail_sent_requests(&mut self) {
         for (_, pending) in self.pending.extract_if(.., |_, pending| pending.sent_to.is_some()) {
             let why = "the connection to the node was lost before it responded".into();
-            // The caller may have stopped waiting.
+            // Ignore a failed send, because the caller may have stopped waiting.
             let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
         }
     }
@@ -404,7 +408,7 @@ impl ConnectionTask {
             |_: &u64, pending: &mut PendingRequest| pending.sent_to.is_some_and(|sent_to| sent_to != incarnation);
         for (_, pending) in self.pending.extract_if(.., sent_to_other) {
             let why = "the node restarted before it responded".into();
-            // The caller may have stopped waiting.
+            // Ignore a failed send, because the caller may have stopped waiting.
             let _ = pending.outgoing.reply_tx.send(Err(RequestError { maybe_acted: true, why }));
         }
         let numbers: Vec<_> = self.pending.keys().copied().collect();
@@ -421,8 +425,8 @@ impl ConnectionTask {
         first: Outgoing,
         incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
-        // Clients that got their replies together tend to send their next requests together, so
-        // yield to let them join this batch.
+        // Tasks that got their replies together tend to send their next requests together. Yield,
+        // so that those requests can join this batch.
         if !self.pending.is_empty() {
             tokio::task::yield_now().await;
         }
@@ -453,7 +457,8 @@ impl ConnectionTask {
         let Some(pending) = self.pending.get_mut(&number) else { return Ok(()) };
         let Outgoing { request, if_unchanged, sent, reply_tx } = &pending.outgoing;
         sent.store(true, Ordering::SeqCst);
-        // A caller that gave up may have been told that the request was never sent, so drop it.
+        // Drop the request if its caller has stopped waiting. The caller may already have been told
+        // that it was never sent, and that must stay true.
         if reply_tx.is_closed() {
             self.pending.remove(&number);
             return Ok(());
@@ -535,7 +540,8 @@ impl ConnectionTask {
         Ok(())
     }
 
-    /// Queues an event for the consumer, or adds `weight` to the missed count if the queue is full.
+    /// Queues an event for the consumer. If the queue is full, drops the event and counts it as
+    /// `weight` missed events.
     fn emit(&mut self, event: NodeEvent, weight: u64) {
         if self.missed > 0 && self.event_tx.try_send(NodeEvent::Missed(self.missed)).is_ok() {
             self.missed = 0;
@@ -555,8 +561,8 @@ struct Subscription {
 }
 
 impl Subscription {
-    /// Returns whether to resubscribe. After returning true, returns false until a full state has
-    /// arrived.
+    /// Returns `true` if the caller should resubscribe now. Returns `false` if it already has, and
+    /// is still waiting for the full state.
     const fn should_resubscribe(&mut self) -> bool {
         !std::mem::replace(&mut self.resubscribed, true)
     }

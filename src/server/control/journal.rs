@@ -49,14 +49,14 @@ const SENT_BYTES_MAX: usize = 600 << 10;
 /// The capacity of the journal thread's queue of reads and writes.
 const QUEUE_CAPACITY: usize = 1_024;
 
-/// The time for which writes are skipped after a write error.
+/// After a write error, the journal skips all writes for this long.
 const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The format version of a journal line.
 const VERSION: u32 = 1;
 
-/// The text before and after the checksum that starts each line. The checksum covers the rest of
-/// the line.
+/// Each journal line starts with a checksum of the rest of the line. These two strings surround the
+/// checksum.
 const CHECKSUM_DELIMITERS: (&str, &str) = ("{\"check\":\"", "\",");
 /// The number of hexadecimal digits in a line's checksum.
 const DIGITS: usize = 8;
@@ -70,7 +70,7 @@ struct Line {
     /// The number of events dropped since the previous line.
     #[serde(default, skip_serializing_if = "is_zero")]
     missing: u64,
-    /// Whether this line marks the end of a run of the node.
+    /// Whether this line records that the node stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     last: bool,
     /// A human-readable description of the event.
@@ -118,8 +118,10 @@ impl Journal {
         Ok(Self { tasks, missing, write_error, thread })
     }
 
-    /// Queues an event for writing, or counts it as dropped if the queue is full. `last` marks the
-    /// end of the node's run, and is implied by halt and crash events.
+    /// Queues an event for writing, or counts it as dropped if the queue is full.
+    ///
+    /// Set `last` if this is the final event before the node stops. Halt and crash events always
+    /// count as final.
     pub fn record(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
         let ends = |run_state: &RunState| matches!(run_state, RunState::Halted { .. } | RunState::Crashed { .. });
         let last = last || matches!(&what, ClusterEventKind::RunState { run_state, .. } if ends(run_state));
@@ -128,11 +130,12 @@ impl Journal {
         }
     }
 
-    /// Requests the newest entries. If the queue is full, the channel closes without a reply.
+    /// Requests the newest journal entries. If the journal thread's queue is full, the returned
+    /// channel closes without a reply.
     #[must_use]
     pub fn read(&self) -> oneshot::Receiver<JournalPart> {
         let (reply_tx, reply_rx) = oneshot::channel();
-        // On failure, the sender is dropped, which closes the reply channel.
+        // If the queue is full, `reply_tx` is dropped, so the caller sees a closed channel.
         let _ = self.tasks.try_send(Task::Read(reply_tx));
         reply_rx
     }
@@ -177,17 +180,17 @@ impl Writer {
         while let Ok(task) = receiver.recv() {
             match task {
                 Task::Write { at, at_us, what, last } => self.write(at, at_us, what, last),
-                // The caller may have stopped waiting.
+                // Ignore a failed send, because the caller may have stopped waiting.
                 Task::Read(reply_tx) => drop(reply_tx.send(read(&self.paths))),
             }
         }
     }
 
-    /// Writes a note if the journal does not record the end of the previous run, which means that
-    /// the node was killed or lost power.
+    /// Adds a note to the journal if the node's previous run has no final entry. In that case the
+    /// node was killed or lost power.
     fn record_unclean_shutdown(&mut self) {
-        // Shutdown events can follow the line that records the end of a run, so search the entire
-        // last run.
+        // The entry marked `last` is not always the final one, because more events can be written
+        // during shutdown. So search all entries back to the most recent `Started` event.
         let starts = |entry: &JournalEntry| {
             matches!(&entry.what, ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. })
         };
@@ -225,7 +228,8 @@ impl Writer {
                 *lock(&self.write_error) = None;
             }
             Err(error) => {
-                // A partial line may have been written. Reopening the file terminates that line.
+                // The failed write may have left a partial line. Close the file, so that the next
+                // write reopens it and adds the missing newline.
                 self.active = None;
                 self.missing.fetch_add(missing + 1, Ordering::Relaxed);
                 self.retry_at = Some(Instant::now() + ERROR_BACKOFF);
@@ -252,7 +256,7 @@ impl Writer {
     }
 }
 
-/// Opens a journal file for appending, and terminates its last line if that was truncated.
+/// Opens a journal file for appending. If its last line is incomplete, adds the missing newline.
 fn open(path: &Path) -> io::Result<ActiveFile> {
     let mut options = OpenOptions::new();
     options.read(true).append(true).create(true).mode(0o600);
@@ -319,14 +323,13 @@ fn newest_first(path: &Path) -> Vec<(JournalEntry, u64)> {
     read_text(path).lines().rev().filter_map(parse).collect()
 }
 
-/// Reads as many of the newest entries as may be sent to a console.
+/// Reads the newest journal entries, up to the count and size limits of one reply to a console.
 fn read(paths: &[PathBuf; 2]) -> JournalPart {
     read_newest(paths, ENTRIES_MAX, SENT_BYTES_MAX)
 }
 
 /// Reads the whole journal in a data directory.
-#[must_use]
-pub fn read_all(directory: &Path) -> JournalPart {
+pub(crate) fn read_all(directory: &Path) -> JournalPart {
     read_newest(&FILES.map(|name| directory.join(name)), usize::MAX, usize::MAX)
 }
 

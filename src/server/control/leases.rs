@@ -19,29 +19,30 @@ use crate::util::text::sanitize_str;
 pub const TTL_MS_MAX: u64 = 10 * 60 * 1_000;
 
 /// A session's faults are healed once it has been silent for this many milliseconds.
-pub const SILENCE_MS_MAX: u64 = 10_000;
+pub(crate) const SILENCE_MS_MAX: u64 = 10_000;
 
-/// The maximum number of live faults per session. This is enough for a fault on each of the 42
-/// links and 7 disks of a seven-node cluster. One session can use at most half of
-/// [`ALL_FAULTS_MAX`].
-pub const FAULTS_MAX: usize = 64;
-/// The maximum number of live faults across all sessions, which bounds the size of a node's state.
-pub const ALL_FAULTS_MAX: usize = 128;
+/// The maximum number of active faults per session. It allows a fault on each of the 42 links and 7
+/// disks of a seven-node cluster. It is half of [`ALL_FAULTS_MAX`], so that one session cannot use
+/// up that limit.
+pub(crate) const FAULTS_MAX: usize = 64;
+/// The maximum number of active faults across all sessions. Faults are listed in the state sent to
+/// consoles, so this bounds its size.
+pub(crate) const ALL_FAULTS_MAX: usize = 128;
 
 /// The maximum number of link rules in one fault.
-pub const RULES_MAX: usize = 1_024;
+const RULES_MAX: usize = 1_024;
 
 /// The maximum length of a fault's description, in bytes.
-pub const TEXT_BYTES_MAX: usize = 256;
+const TEXT_BYTES_MAX: usize = 256;
 
 /// The maximum message or disk delay, in microseconds of cluster time.
-pub const DELAY_US_MAX: u64 = 60_000_000;
+const DELAY_US_MAX: u64 = 60_000_000;
 
 /// The maximum factor by which a fault can speed up or slow down a clock.
-pub const CLOCK_RATE_MAX: u32 = 10;
+const CLOCK_RATE_MAX: u32 = 10;
 
 /// Identifies a lease by its session ID and its fault number within that session.
-pub type LeaseId = (u128, u64);
+pub(crate) type LeaseId = (u128, u64);
 
 /// An active fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +51,7 @@ pub struct Lease {
     pub owner: String,
     /// The fault in command syntax, sanitized for display.
     pub text: String,
-    /// The order in which leases were created. Later leases override earlier ones.
+    /// This lease's position in creation order. If two leases conflict, the newer one wins.
     sequence: u64,
     /// The fault's effect on the network, as rules for individual directed links.
     rules: Rules,
@@ -62,7 +63,7 @@ pub struct Lease {
 
 /// The reason why a fault was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LeaseError {
+pub(crate) enum LeaseError {
     /// The TTL is zero or too long.
     #[error("a fault must last from 1 ms to 10 minutes: use a shorter duration and renew it as needed")]
     InvalidTtl,
@@ -91,8 +92,7 @@ pub enum LeaseError {
 
 impl LeaseError {
     /// Returns the machine-readable code for this error.
-    #[must_use]
-    pub const fn code(&self) -> RefusalCode {
+    pub(crate) const fn code(&self) -> RefusalCode {
         match self {
             Self::InvalidTtl | Self::TooMany | Self::TooManyOnNode | Self::InvalidSize | Self::OutOfRange => {
                 RefusalCode::OutOfBounds
@@ -104,7 +104,7 @@ impl LeaseError {
 
 /// The reason why a fault's lease ended by itself rather than on request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaseEnd {
+pub(crate) enum LeaseEnd {
     /// The lease's TTL expired.
     Expired,
     /// The session that owned the lease stopped sending messages.
@@ -113,7 +113,7 @@ pub enum LeaseEnd {
 
 /// The fault leases of one node.
 #[derive(Clone, Debug)]
-pub struct Leases {
+pub(crate) struct Leases {
     members: Vec<NodeId>,
     live: BTreeMap<LeaseId, Lease>,
     /// The time of the last message from each session that holds a lease.
@@ -122,21 +122,21 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Sets the cluster members. The link rules of faults added later apply to these members.
-    pub fn set_members(&mut self, members: Vec<NodeId>) {
+    /// Sets the cluster members. Faults added after this call apply their link rules to these
+    /// members.
+    pub(crate) fn set_members(&mut self, members: Vec<NodeId>) {
         self.members = members;
     }
 
     /// Creates an empty set of leases for a cluster with the given members.
-    #[must_use]
-    pub fn new(members: impl IntoIterator<Item = NodeId>) -> Self {
+    pub(crate) fn new(members: impl IntoIterator<Item = NodeId>) -> Self {
         let members = members.into_iter().collect();
         Self { members, live: BTreeMap::new(), last_seen_ms: BTreeMap::new(), sequence: 0 }
     }
 
     /// Activates a fault, replacing the session's fault with the same number. Returns true if a
     /// fault was replaced.
-    pub fn activate(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
+    pub(crate) fn activate(&mut self, session: u128, by: &str, fault: &Fault, now_ms: u64) -> Result<bool, LeaseError> {
         let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
             return Err(LeaseError::InvalidTtl);
@@ -172,7 +172,8 @@ impl Leases {
         let lease = Lease {
             owner: by.to_owned(),
             text: sanitize_str(text),
-            // A renewed lease keeps its sequence number, so that it does not override later faults.
+            // A renewed lease keeps its sequence number. A new number would give it priority over
+            // faults that were injected after it.
             sequence: self.live.get(&(session, *number)).map_or(self.sequence, |lease| lease.sequence),
             rules,
             disk_delay_us: *disk_delay_us,
@@ -197,27 +198,27 @@ impl Leases {
     }
 
     /// Records a message from the session, which keeps its leases alive.
-    pub fn keep_alive(&mut self, session: u128, now_ms: u64) {
+    pub(crate) fn keep_alive(&mut self, session: u128, now_ms: u64) {
         if let Some(last_seen_ms) = self.last_seen_ms.get_mut(&session) {
             *last_seen_ms = now_ms.max(*last_seen_ms);
         }
     }
 
-    pub fn heal(&mut self, id: LeaseId) -> Option<Lease> {
+    pub(crate) fn heal(&mut self, id: LeaseId) -> Option<Lease> {
         let healed = self.live.remove(&id);
         self.forget_sessions();
         healed
     }
 
     /// Removes and returns the leases of all sessions.
-    pub fn heal_all(&mut self) -> Vec<(LeaseId, Lease)> {
+    pub(crate) fn heal_all(&mut self) -> Vec<(LeaseId, Lease)> {
         self.last_seen_ms.clear();
         std::mem::take(&mut self.live).into_iter().collect()
     }
 
-    /// Removes the rules for `links` from all leases. Removes and returns the leases that have no
-    /// effect left.
-    pub fn heal_links(&mut self, links: Links) -> Vec<(LeaseId, Lease)> {
+    /// Removes the fault rules for `links` from all leases. A lease that is left with no faults is
+    /// removed, and such leases are returned.
+    pub(crate) fn heal_links(&mut self, links: Links) -> Vec<(LeaseId, Lease)> {
         let ended = self.live.extract_if(.., |_, lease| {
             lease.rules.heal(links);
             lease.rules.is_clean() && lease.disk_delay_us.is_none() && !lease.disk_full && lease.clock_rate.is_none()
@@ -228,7 +229,7 @@ impl Leases {
     }
 
     /// Removes and returns the leases that have ended by `now_ms`, each with the reason.
-    pub fn expire(&mut self, now_ms: u64) -> Vec<(LeaseId, Lease, LeaseEnd)> {
+    pub(crate) fn expire(&mut self, now_ms: u64) -> Vec<(LeaseId, Lease, LeaseEnd)> {
         let last_seen_ms = &self.last_seen_ms;
         let end_reason = |session: &u128, lease: &Lease| {
             let last_seen_ms = last_seen_ms.get(session).copied().unwrap_or(0);
@@ -248,9 +249,9 @@ impl Leases {
         ended
     }
 
-    /// Returns the time at which the next lease ends if no session sends another message.
-    #[must_use]
-    pub fn next_end_ms(&self) -> Option<u64> {
+    /// Returns the time at which the next lease will end, assuming that all sessions stay silent
+    /// from now on.
+    pub(crate) fn next_end_ms(&self) -> Option<u64> {
         let end = |((session, _), lease): (&LeaseId, &Lease)| {
             let last_seen_ms = self.last_seen_ms.get(session).copied().unwrap_or(0);
             lease.until_ms.min(last_seen_ms.saturating_add(SILENCE_MS_MAX))
@@ -259,8 +260,7 @@ impl Leases {
     }
 
     /// Returns the link rules of all live leases, applied on top of `base_rules`.
-    #[must_use]
-    pub fn rules(&self, base_rules: &Rules) -> Rules {
+    pub(crate) fn rules(&self, base_rules: &Rules) -> Rules {
         let mut all = base_rules.clone();
         for lease in self.in_order() {
             for (links, rule) in lease.rules.list() {
@@ -271,26 +271,22 @@ impl Leases {
     }
 
     /// Returns the extra delay for each batch of disk writes, which is the maximum over all leases.
-    #[must_use]
-    pub fn disk_delay_us(&self) -> Option<u64> {
+    pub(crate) fn disk_delay_us(&self) -> Option<u64> {
         self.live.values().filter_map(|lease| lease.disk_delay_us).max()
     }
 
     /// Returns whether any lease simulates a full disk.
-    #[must_use]
-    pub fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         self.live.values().any(|lease| lease.disk_full)
     }
 
     /// Returns the node's clock rate, as set by the newest lease with a clock fault.
-    #[must_use]
-    pub fn clock_rate(&self) -> ClockRate {
+    pub(crate) fn clock_rate(&self) -> ClockRate {
         self.in_order().into_iter().rev().find_map(|lease| lease.clock_rate).unwrap_or(ClockRate::NORMAL)
     }
 
     /// Returns all live leases in the order in which they were created.
-    #[must_use]
-    pub fn views(&self, now_ms: u64) -> Vec<FaultView> {
+    pub(crate) fn views(&self, now_ms: u64) -> Vec<FaultView> {
         let mut views: Vec<_> = self.live.iter().collect();
         views.sort_by_key(|(_, lease)| lease.sequence);
         let view = |((session, number), lease): (&LeaseId, &Lease)| FaultView {
@@ -306,8 +302,7 @@ impl Leases {
     }
 
     /// Returns whether there are no live leases.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.live.is_empty()
     }
 

@@ -17,8 +17,8 @@ use crate::util::text::sanitize_str;
 
 /// The interval between reads of the token file.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A change takes effect only if the file is unchanged after this delay, because an editor may have
-/// written only part of it.
+/// How long a modified token file must stay unchanged before it takes effect. The delay avoids
+/// using a file that an editor has only partly written.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub struct LiveTokens(Arc<watch::Sender<TokenState>>);
 
 /// A guard that stops watching the token file when dropped.
 #[derive(Debug)]
-pub struct TokenFileWatcher {
+pub(crate) struct TokenFileWatcher {
     _stop: mpsc::Sender<()>,
 }
 
@@ -46,25 +46,24 @@ impl From<Tokens> for LiveTokens {
 
 impl LiveTokens {
     /// Calls `f` with the currently valid tokens.
-    pub fn with<T>(&self, f: impl FnOnce(&Tokens) -> T) -> T {
+    pub(crate) fn with<T>(&self, f: impl FnOnce(&Tokens) -> T) -> T {
         f(&self.0.borrow().tokens)
     }
 
     /// Returns an alarm message if the token file is invalid or unreadable.
-    #[must_use]
-    pub fn alarm(&self) -> Option<String> {
+    pub(crate) fn alarm(&self) -> Option<String> {
         self.0.borrow().alarm.clone()
     }
 
     /// Completes when the holder's line in the token file has been removed or changed.
-    pub async fn revoked(&self, holder: &Holder) {
-        // The sender lives as long as `self`.
+    pub(crate) async fn revoked(&self, holder: &Holder) {
+        // This cannot fail, because `self` owns the channel's sender.
         let _ = self.0.subscribe().wait_for(|now| !now.tokens.holders().contains(holder)).await;
     }
 
     /// Watches the token file on a separate thread, and records each change in the audit log. A
     /// pipe is not watched, because it cannot be read twice.
-    pub fn watch_file(&self, path: PathBuf, audit: Audit) -> io::Result<TokenFileWatcher> {
+    pub(crate) fn watch_file(&self, path: PathBuf, audit: Audit) -> io::Result<TokenFileWatcher> {
         let (stop, stopped) = mpsc::channel();
         let wait = move |time| stopped.recv_timeout(time) == Err(mpsc::RecvTimeoutError::Timeout);
         let this = self.clone();

@@ -50,10 +50,10 @@ pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 pub const VERSIONS: (u16, u16) = (3, 5);
 
 /// The protocol version that added [`NodeState::alarm_kinds`].
-pub const ALARM_KINDS_SINCE: u16 = 5;
+pub(crate) const ALARM_KINDS_SINCE: u16 = 5;
 
 /// The protocol version that added [`NodeState::environment`].
-pub const ENVIRONMENT_SINCE: u16 = 4;
+pub(crate) const ENVIRONMENT_SINCE: u16 = 4;
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -62,7 +62,7 @@ pub const HELLO_BYTES_MAX: usize = 1024;
 pub const FRAME_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum length of a console's name, which consists of letters, digits, `.`, `_` and `-`.
-pub const NAME_BYTES_MAX: usize = 64;
+pub(crate) const NAME_BYTES_MAX: usize = 64;
 
 /// The first message that a console sends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ pub struct Hello {
     pub versions: (u16, u16),
     /// The access level that the console requests.
     pub access: Access,
-    /// The console's self-declared name, which is not trusted without a token.
+    /// The name that the console gives itself. It is not trusted unless the console has a token.
     pub name: String,
     /// The console's random session ID, shared by all its connections.
     pub session: u128,
@@ -135,7 +135,7 @@ pub struct Welcome {
     pub node: NodeId,
     pub cluster: u128,
     pub name: String,
-    /// The incarnation of the node.
+    /// The number of times that the node has started.
     pub epoch: Epoch,
     pub program: String,
     /// The name of the state machine's command set, as accepted by
@@ -171,7 +171,8 @@ pub enum FromConsole {
         if_unchanged: Option<Precondition>,
         request: ControlRequest,
     },
-    /// A ping, which the node echoes. The node heals the faults of a session that goes silent.
+    /// A ping, which the node echoes. Pings keep the session alive. If a session goes silent, the
+    /// node removes the faults that it injected.
     Alive {
         /// An arbitrary number that the node sends back.
         echo: u64,
@@ -215,7 +216,7 @@ pub enum ControlRequest {
     Crash,
     /// Transfers leadership. The reply is sent once another node is the leader.
     Transfer {
-        /// The new leader, or `None` to choose the best-prepared follower.
+        /// The new leader, or `None` to choose the most up-to-date follower.
         to: Option<NodeId>,
     },
     /// Changes the membership. The reply has the same form as the reply to a command, and is sent
@@ -223,8 +224,8 @@ pub enum ControlRequest {
     ChangeMembers {
         /// The membership changes, which take effect together.
         changes: Vec<MemberChange>,
-        /// The log index of the configuration that the changes are based on. If the configuration
-        /// has changed since, the request has no effect.
+        /// The log index of the configuration that the console saw when it chose these changes. If
+        /// the configuration has changed since, the request has no effect.
         decided_on: Index,
     },
     /// Starts a backup that includes all previously acknowledged writes. It replaces the session's
@@ -232,14 +233,15 @@ pub enum ControlRequest {
     BeginBackup,
     /// Reads one piece of the session's backup.
     ReadBackup {
-        /// The piece number, starting at 0. Requesting a piece acknowledges the previous one.
+        /// The index of the backup piece to read, starting at 0. Requesting a piece acknowledges
+        /// the previous one.
         piece: u64,
     },
     /// Opens a replicated client session, or submits a command in such a session. The command is
     /// applied at most once, regardless of which node receives it.
     InSession(SessionRequest),
-    /// Translates between text and the state machine's binary encoding. The reply has the same form
-    /// as the reply to a read.
+    /// Asks the node to convert between text and its state machine's binary encoding. The node
+    /// answers in the same format as for a read.
     Translate(Translation),
     /// Reads the newest events in the node's journal, including those from before this console
     /// connected.
@@ -248,8 +250,7 @@ pub enum ControlRequest {
 
 impl ControlRequest {
     /// Returns the first protocol version that supports this request.
-    #[must_use]
-    pub const fn min_version(&self) -> u16 {
+    pub(crate) const fn min_version(&self) -> u16 {
         match self {
             Self::Journal => 4,
             _ => VERSIONS.0,
@@ -281,8 +282,8 @@ pub struct NodeState {
     pub faults: Vec<FaultView>,
     /// The problems that the node has detected.
     pub alarms: Vec<AlarmText>,
-    /// The encoded kind of each alarm, and the node that the alarm concerns. Sent as a separate
-    /// state part.
+    /// The encoded kind of each alarm, and the node that the alarm concerns. This field is sent
+    /// separately from the rest of the state (see `state_parts`).
     #[serde(skip)]
     pub alarm_kinds: Vec<(Bytes, NodeId)>,
     /// The cluster's current members, as known to the node.
@@ -293,18 +294,20 @@ pub struct NodeState {
     pub console_bytes: u64,
     /// The number of events dropped because the node's observers were too slow.
     pub dropped_details: u64,
-    /// The node's measurements of its links, disk and certificate. Sent as a separate state part,
-    /// because the version 3 encoding has no such field.
+    /// The node's measurements of its links, disk and certificate. Control protocol version 3 has
+    /// no such field, so serde skips it and it is sent separately (see `state_parts`).
     #[serde(skip)]
     pub environment: Surroundings,
-    /// The messages that the node has just sent. Only available for nodes in the console's own
-    /// process, because messages on a real network are too fast to display.
+    /// The messages that the node has just sent. They are available only if the node runs in the
+    /// console's process. On a real network, messages travel too fast to display.
     #[serde(skip)]
     pub sent: Vec<SentMessage>,
-    /// The newest entries of the node's log, if it reports them. Sent as a separate state part.
+    /// The newest entries of the node's log, if the node reports them. Serde skips this field, and
+    /// it is sent separately (see `state_parts`).
     #[serde(skip)]
     pub tail: std::sync::Arc<[LogEntry]>,
-    /// The disk space used by the node's data directory. Sent as a separate state part.
+    /// The disk space used by the node's data directory. Serde skips this field, and it is sent
+    /// separately (see `state_parts`).
     #[serde(skip)]
     pub data_bytes: Option<u64>,
 }
@@ -312,8 +315,7 @@ pub struct NodeState {
 impl NodeState {
     /// Returns the kind of the alarm at `index`, and the node that the alarm concerns. Kinds added
     /// by newer releases are decoded as `Other`.
-    #[must_use]
-    pub fn alarm_kind(&self, index: usize) -> (AlarmKind, NodeId) {
+    pub(crate) fn alarm_kind(&self, index: usize) -> (AlarmKind, NodeId) {
         let decode = |(kind, about): &(Bytes, NodeId)| (crate::util::codec::decode(kind).unwrap_or_default(), *about);
         self.alarm_kinds.get(index).map_or((AlarmKind::Other, self.id), decode)
     }
@@ -322,12 +324,6 @@ impl NodeState {
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
         self.own.as_ref().map(|own| &own.status)
-    }
-
-    /// Returns the node's current incarnation, once its store is open.
-    #[must_use]
-    pub fn epoch(&self) -> Option<Epoch> {
-        self.status().map(|status| status.epoch)
     }
 }
 
@@ -340,15 +336,19 @@ pub enum FromNode {
         number: u64,
         state: Box<NodeState>,
     },
-    /// The changes since update `number - 1`. A console that lacks that update must resubscribe.
+    /// The changes to the node's state since the previous update, `number - 1`. A console that
+    /// missed that update must resubscribe.
     Change {
         /// The sequence number of this state update on the connection.
         number: u64,
-        /// The number and encoding of each changed part; see [`state_parts`](super::state_parts).
+        /// The changed parts of the state, each as `(part number, encoded value)`. See
+        /// [`state_parts`](super::state_parts).
         parts: Vec<(u8, Bytes)>,
     },
-    /// A notable event. Routine protocol activity appears only in state updates. Event numbers have
-    /// gaps for events that the console did not subscribe to; lost events are reported by `Missed`.
+    /// A notable event. Routine protocol activity appears only in state updates.
+    ///
+    /// A gap in the event numbers does not imply a loss, because events that the console did not
+    /// subscribe to are numbered too. Lost events are reported by `Missed`.
     Event(ClusterEvent),
     /// The number of events dropped because the console was too slow.
     Missed { count: u64 },
@@ -362,7 +362,7 @@ pub enum FromNode {
         /// The sequence number of this state update on the connection.
         number: u64,
         state: Box<NodeState>,
-        /// The additional parts, encoded as in [`Self::Change`].
+        /// The fields that the encoding of `state` omits, in the same form as in [`Self::Change`].
         parts: Vec<(u8, Bytes)>,
     },
 }

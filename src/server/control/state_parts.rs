@@ -12,19 +12,22 @@ use bytes::Bytes;
 use super::protocol::NodeState;
 use crate::util::codec::{self, CodecError};
 
-/// The first part number that is sent separately from a full state, because version 3 consoles do
-/// not know these parts.
-pub const FIRST_EXTENSION_PART: u8 = 21;
+/// Parts with this number or higher were added after control protocol version 3. They are left out
+/// of the encoding of `NodeState` and sent separately, so that version 3 consoles can still decode
+/// it.
+pub(crate) const FIRST_EXTENSION_PART: u8 = 21;
 
-/// The first of the parts that consoles before version 5 do not know.
-pub const ALARM_KINDS_PART: u8 = 22;
+/// The number of the state part that holds the alarm kinds. This part and all higher-numbered ones
+/// require control protocol version 5.
+pub(crate) const ALARM_KINDS_PART: u8 = 22;
 
 /// An error from applying a state delta. The state must be discarded afterwards.
 #[derive(Debug, thiserror::Error)]
 pub enum StatePartError {
     #[error("unknown state part {0}: use the same raft-tui release as the node")]
     NoSuchPart(u8),
-    /// The delta and the state disagree on whether `NodeState::own` is present.
+    /// The delta belongs to a different run of the node than the state does. Only one of the two
+    /// has a node report (`NodeState::own`).
     #[error("state part {0} belongs to a different run of the node")]
     OtherReport(u8),
     /// The bytes of a part could not be decoded.
@@ -36,20 +39,24 @@ pub enum StatePartError {
     },
 }
 
-/// Generates `changes` and `apply` from a list of part numbers and their fields. The `state`
-/// section lists fields of the state itself, and `own` lists fields of the node's report.
+/// Generates the functions `changes` and `apply`, which compute and apply state deltas. Each input
+/// line assigns a part number to one or more fields. The `state` section covers the fields of
+/// `NodeState`, and the `own` section covers those of `NodeState::own`.
 macro_rules! parts {
     (
         state { $($number:literal: $($field:ident),+;)+ }
         own { $($own_number:literal: $($($own:ident).+),+;)+ }
     ) => {
         /// The number of parts in a node's state.
-        pub const PARTS: u8 = [$($number,)+ $($own_number),+].len() as u8;
+        pub(crate) const PARTS: u8 = [$($number,)+ $($own_number),+].len() as u8;
 
-        /// Returns the number and encoding of each part in which `new` differs from `old`. Returns
-        /// all [`PARTS`] parts if there is no old state, or if only one of the states has a report.
-        /// The full state must then be sent.
-        pub fn changes(old: Option<&NodeState>, new: &NodeState) -> Result<Vec<(u8, Bytes)>, CodecError> {
+        /// Returns the parts in which `new` differs from `old`, each as `(part number, encoded
+        /// value)`.
+        ///
+        /// No delta is possible if `old` is `None`, or if only one of the states has a node report
+        /// (`own`). In that case this returns all [`PARTS`] parts, and the caller must send the
+        /// full state.
+        pub(crate) fn changes(old: Option<&NodeState>, new: &NodeState) -> Result<Vec<(u8, Bytes)>, CodecError> {
             let old = old.filter(|old| old.own.is_some() == new.own.is_some());
             let mut parts = Vec::new();
             $(

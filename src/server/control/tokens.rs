@@ -18,11 +18,13 @@ use ring::hmac;
 use super::protocol::NAME_BYTES_MAX;
 use crate::model::operation::Access;
 use crate::util::input;
-pub use crate::util::random::{bytes as random_bytes, id as random_session};
+pub use crate::util::random::bytes as random_bytes;
+pub(crate) use crate::util::random::id as random_session;
 use crate::util::secrets::{self, SecretFileError};
 use crate::util::text::{Untrusted, without_bom};
 
-/// The domain separation prefix of the data that a console signs.
+/// A fixed prefix of the data that a console signs. It keeps the signature from being valid for any
+/// other purpose.
 const PURPOSE: &[u8] = b"raft-tui control 1";
 
 /// The maximum number of tokens in a file.
@@ -43,8 +45,7 @@ impl Token {
     ///
     /// # Panics
     /// Panics if the operating system cannot provide randomness.
-    #[must_use]
-    pub fn random() -> Self {
+    pub(crate) fn random() -> Self {
         Self(random_bytes())
     }
 
@@ -114,8 +115,7 @@ pub struct Holder {
 
 impl Holder {
     /// Formats this holder as a line of a token file. The result is secret and must not be logged.
-    #[must_use]
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         format!("{} {} {}", self.access, self.name, self.token.to_hex())
     }
 }
@@ -173,13 +173,13 @@ impl Tokens {
 
     /// Appends a token to a token file, creating the file if necessary. Fails if the name is taken
     /// or if [`Self::read`] would reject the file. A partial write is rolled back.
-    pub fn append(path: &Path, holder: &Holder) -> Result<(), TokenError> {
+    pub(crate) fn append(path: &Path, holder: &Holder) -> Result<(), TokenError> {
         let io = |source| TokenError::Io { path: path.to_owned(), source };
         let file = open_to_append(path)?;
         // Lock the file, so that concurrent appends see each other's names.
         rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).map_err(|error| io(error.into()))?;
-        // Do not convert the file's encoding, because appending a UTF-8 line would corrupt a file
-        // in another encoding.
+        // Require UTF-8 here, instead of converting from other encodings. The new line is written
+        // as UTF-8, which would corrupt a file in any other encoding.
         let text = input::read_rest(&file, input::CREDENTIALS, Vec::new()).and_then(input::into_text).map_err(io)?;
         let existing = match Self::parse(path, &text) {
             Ok(existing) => existing.holders,
@@ -196,15 +196,15 @@ impl Tokens {
         let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
         let written = (&file).write_all(format!("{separator}{line}\n").as_bytes()).and_then(|()| file.sync_all());
         written.map_err(|source| {
-            // A partial line would invalidate the whole file. If truncating fails too, the returned
-            // error still names the file.
+            // Undo the failed write, because a partial line would make the whole file invalid. If
+            // this fails too, the write error at least tells the user which file to check.
             let _ = file.set_len(text.len() as u64);
             io(source)
         })
     }
 
     /// Parses the contents of a token file. `path` is only used in error messages.
-    pub fn parse(path: &Path, text: &str) -> Result<Self, TokenError> {
+    pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, TokenError> {
         let mut holders = Vec::new();
         for (number, line) in without_bom(text).lines().enumerate() {
             let line = line.trim();
@@ -224,8 +224,8 @@ impl Tokens {
         Ok(Self { holders })
     }
 
-    /// Handles an invalid token file by keeping only the tokens whose lines are still in it. Keeps
-    /// all tokens if the file cannot be read.
+    /// Drops the tokens that no longer appear in the file at `path`. This lets revocation work even
+    /// if other lines of the file are invalid. If the file cannot be read, all tokens are kept.
     #[must_use]
     pub(super) fn retain_present(mut self, path: &Path) -> Self {
         if path.is_file()
@@ -239,18 +239,12 @@ impl Tokens {
     }
 
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.holders.is_empty()
-    }
-
-    #[must_use]
     pub fn holders(&self) -> &[Holder] {
         &self.holders
     }
 
     /// Returns whether `token` is one of these tokens, in constant time.
-    #[must_use]
-    pub fn contains(&self, token: &Token) -> bool {
+    pub(crate) fn contains(&self, token: &Token) -> bool {
         // Compare HMACs under a random key, so that timing reveals nothing about the secrets.
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>());
         let tag = hmac::sign(&key, &token.0);
@@ -265,10 +259,9 @@ impl Tokens {
         self.holders.iter().filter(|holder| holder.access >= access).min_by_key(|holder| holder.access)
     }
 
-    /// Returns the holder whose token produced `hmac` for the claim, provided that the token grants
-    /// the claimed access.
-    #[must_use]
-    pub fn check(&self, claim: &Claim, hmac: &[u8]) -> Option<&Holder> {
+    /// Finds the token that produced `hmac` for `claim`, and returns its holder. Returns `None` if
+    /// there is no such token, or if it does not grant the claimed access.
+    pub(crate) fn check(&self, claim: &Claim, hmac: &[u8]) -> Option<&Holder> {
         let bytes = claim.bytes();
         let mut found = None;
         // Always try every token, so that timing does not reveal which one matched.
@@ -322,8 +315,7 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
 }
 
 /// Returns whether `name` is a valid console name.
-#[must_use]
-pub fn is_valid_name(name: &str) -> bool {
+pub(crate) fn is_valid_name(name: &str) -> bool {
     !name.is_empty()
         && name.len() <= NAME_BYTES_MAX
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))

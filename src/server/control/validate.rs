@@ -13,7 +13,8 @@ use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
 
-/// The maximum number of link rules, counting each link separately.
+/// The maximum number of link fault rules in a node's state. A rule that covers several links
+/// counts once per link.
 const LINKS_MAX: usize = 1 << 15;
 /// The maximum length of any list that has no specific limit.
 const LIST_MAX: usize = 1_024;
@@ -28,7 +29,7 @@ const NAME_CELLS: usize = 100;
 /// The error for a list that is longer than any genuine node would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it reports more {what} than any cluster has: is it a compatible raft-tui?")]
-pub struct ListTooLong {
+pub(crate) struct ListTooLong {
     what: &'static str,
 }
 
@@ -37,14 +38,14 @@ fn at_most<T>(list: &[T], max: usize, what: &'static str) -> Result<(), ListTooL
 }
 
 /// Makes `text` safe to display, and truncates it to at most `cells` terminal cells.
-pub fn sanitize(text: &mut String, cells: usize) {
+pub(crate) fn sanitize(text: &mut String, cells: usize) {
     if text.len() > cells || !is_safe(text) {
         *text = Untrusted::from(std::mem::take(text)).display_max(cells);
     }
 }
 
 /// Makes a message safe to display, and limits its length.
-pub fn sanitize_message(text: &mut String) {
+pub(crate) fn sanitize_message(text: &mut String) {
     sanitize(text, MESSAGE_CELLS);
 }
 
@@ -59,14 +60,14 @@ fn members(members: &mut [Member]) -> Result<(), ListTooLong> {
     Ok(())
 }
 
-pub fn welcome(welcome: &mut Welcome) -> Result<(), ListTooLong> {
+pub(crate) fn welcome(welcome: &mut Welcome) -> Result<(), ListTooLong> {
     sanitize(&mut welcome.name, NAME_CELLS);
     sanitize(&mut welcome.program, NAME_CELLS);
     sanitize(&mut welcome.machine, NAME_CELLS);
     members(&mut welcome.members)
 }
 
-pub fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
+pub(crate) fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {
     run_state(&mut state.run_state);
     state.own.as_mut().map_or(Ok(()), own_report)?;
     at_most(&state.links, LINKS_MAX, "rules")?;
@@ -116,7 +117,7 @@ fn run_state(state: &mut RunState) {
 }
 
 /// Sanitizes the text in an event from a node.
-pub fn event(event: &mut ClusterEvent) {
+pub(crate) fn event(event: &mut ClusterEvent) {
     event_kind(&mut event.what);
 }
 
@@ -138,9 +139,9 @@ fn event_kind(what: &mut ClusterEventKind) {
     }
 }
 
-/// Sanitizes the text in a reply. The state machine's output is left as it is, and is sanitized
-/// when it is formatted.
-pub fn reply(reply: &mut ControlReply) {
+/// Sanitizes the text in a reply, except for the state machine's output. That output is sanitized
+/// later, when it is formatted for display.
+pub(crate) fn reply(reply: &mut ControlReply) {
     match reply {
         ControlReply::Done(text) | ControlReply::Refused { why: text, .. } => sanitize_message(text),
         ControlReply::Client(

@@ -1,8 +1,9 @@
-//! Persists the last known addresses of the other members, so that a restarted node can reach them.
+//! Saves the last known addresses of the other members, so that a restarted node can reach them.
 //!
-//! The log has the addresses of members that were added later, and `--peers` has those of the
-//! founding members. A node that joined has no `--peers`, and learns those addresses from other
-//! nodes. Without this file, it could not request a vote from a member that does not know it yet.
+//! The founding members' addresses come from `--peers`, and those of later members come from the
+//! log. A node that joined later has no `--peers`, so it learns the founders' addresses from other
+//! nodes. Without this file, it would forget them on restart. It could then not request a vote from
+//! a founder that does not know about it yet.
 //!
 //! The file is only a hint: the log and `--peers` take precedence, and I/O errors are not fatal.
 

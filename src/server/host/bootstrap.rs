@@ -82,8 +82,9 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig)
 
 /// Fails if a reachable member shows that this node has been part of `cluster` before.
 ///
-/// This queries the listed peers. Members that joined later are not listed, but they keep dialing
-/// this node's address, so it also listens for longer than their maximum backoff.
+/// The check queries the peers in `config.peers`. Members that joined after bootstrap are not in
+/// that list, but they keep dialing this node. So the check also listens for connections, for
+/// longer than their maximum reconnection delay.
 async fn check_first_start(
     net: &dyn Net,
     tls: Option<&Tls>,
@@ -131,7 +132,7 @@ async fn query_until(
     }
 }
 
-/// Records the nodes that dial this one.
+/// Accepts incoming connections, and records each connecting node in `evidence`.
 async fn record_callers(
     mut listener: Box<dyn Listener>,
     tls: Option<&Tls>,

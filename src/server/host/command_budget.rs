@@ -6,20 +6,21 @@
 
 use crate::transport::time::{ClusterDuration, ClusterTime};
 
-/// The time it takes to refill one token.
+/// The time that it takes to add one token to the bucket.
 const INTERVAL: ClusterDuration = ClusterDuration::from_millis(1);
 /// The number of commands that can be reported at once after a quiet period.
 const BURST: u64 = 2_000;
 
-/// A token bucket for command events.
+/// A token bucket that limits how many applied commands are reported to consoles.
 #[derive(Debug, Default)]
 pub(super) struct CommandBudget {
-    /// The cluster time at which the bucket will be full again.
+    /// The cluster time at which the token bucket will be full again.
     full_at: ClusterTime,
 }
 
 impl CommandBudget {
-    /// Takes a token. Returns whether the command may be reported.
+    /// Takes a token from the bucket. Returns `false` if it is empty, in which case the command
+    /// must not be reported.
     pub(super) fn take(&mut self, now: ClusterTime) -> bool {
         let full_at = self.full_at.max(now) + INTERVAL;
         let has_token = full_at <= now + INTERVAL * BURST;

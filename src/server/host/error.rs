@@ -12,7 +12,7 @@ use crate::transport::tls::TlsError;
 
 /// An error that prevents a node from starting.
 #[derive(Debug, thiserror::Error)]
-pub enum HostError {
+pub(crate) enum HostError {
     /// The membership or address settings are invalid.
     #[error("{0}")]
     Members(String),
@@ -45,10 +45,10 @@ pub enum HostError {
              with a new id and run `member replace`; otherwise check --data-dir and --peers"
     )]
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
-    /// No node of the cluster to join could be reached.
+    /// The node could not reach any member of the cluster that it is trying to join.
     #[error("cannot reach any node to join: {reason}; check that --join, or else --peers, names a running member")]
     JoinUnreachable {
-        /// The error from each attempt.
+        /// The errors from all attempts to reach a node.
         reason: String,
     },
     /// The data directory belongs to a different cluster.

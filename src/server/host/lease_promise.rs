@@ -19,14 +19,15 @@ use crate::util::durable;
 
 const FILE: &str = "lease";
 
-/// How long this node promises not to vote, in the previous run and in this one. The durations are
-/// in milliseconds of real time, and are zero without lease reads.
+/// With lease reads, a node that replies to a leader promises not to vote for a while. This holds
+/// the length of that promise before and after the node's last restart. Both are in milliseconds of
+/// real time, and zero means that lease reads are off.
 #[derive(Clone, Debug)]
 pub(super) struct LeasePromise {
     path: PathBuf,
     previous_ms: u64,
     current_ms: u64,
-    /// The real length of a tick.
+    /// The duration of a tick in real time.
     tick: Duration,
 }
 
@@ -47,19 +48,22 @@ impl LeasePromise {
         Ok(Self { path, previous_ms, current_ms, tick })
     }
 
-    /// Returns the duration promised by the previous run, converted to this run's ticks.
+    /// Returns how long the node promised not to vote before it restarted, in ticks of the current
+    /// length.
     pub(super) fn previous_ticks(&self) -> Ticks {
         self.previous_ms.saturating_mul(1_000).div_ceil(self.tick.as_micros() as u64)
     }
 
-    /// Stores how long this node promises not to vote, if that is longer than in the previous run.
-    /// Must be called before the node replies to any leader.
+    /// Saves the lease duration to disk if it has increased since the last run. Must be called
+    /// before the node replies to any leader, because each reply promises not to vote for that
+    /// long.
     pub(super) fn extend(&self) -> Result<(), StorageError> {
         if self.current_ms > self.previous_ms { self.store() } else { Ok(()) }
     }
 
-    /// Stores the current lease duration if it is shorter than the one before the restart. First
-    /// waits for the old duration to pass, because a leader may still rely on it.
+    /// If the node was restarted with a shorter lease duration, saves the new duration to disk. A
+    /// leader may still rely on the old duration, so this first waits for that to pass. Never
+    /// returns.
     pub(super) async fn shorten(self) -> Infallible {
         if self.current_ms < self.previous_ms {
             tracing::info!("lease reads were allowed with a longer timeout; not voting for {} ms", self.previous_ms);

@@ -54,11 +54,11 @@ use crate::transport::timer::Timer;
 use crate::transport::tls::Tls;
 use address_book::AddressBook;
 use command_budget::CommandBudget;
-pub use error::HostError;
+pub(crate) use error::HostError;
 use lease_promise::LeasePromise;
 #[cfg(feature = "metrics")]
-pub use monitoring::Monitoring;
-pub use preflight::{check, has_node_data};
+pub(crate) use monitoring::Monitoring;
+pub(crate) use preflight::{check, has_node_data};
 use service::{Caller, HostedNode, HostedNodeSpec};
 
 /// The time that a leader gets to transfer leadership on shutdown.
@@ -67,7 +67,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that the node gets to close its store on shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time that the control port, audit log and journal get to close after the store has closed.
+/// On shutdown, how long to wait for the control port, audit log and journal to close. The store is
+/// already closed by then.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a halted node keeps running, so that consoles can learn why it halted.
@@ -80,7 +81,7 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 const EVENT_QUEUE_CAPACITY: usize = 8_192;
 
 /// A running node.
-pub struct Host {
+pub(crate) struct Host {
     node: Arc<HostedNode>,
     peers: Peers,
     handle: driver::Handle<Caller>,
@@ -93,7 +94,7 @@ pub struct Host {
     monitoring: MonitoringConfig,
 }
 
-/// The files that are kept up to date beside the store while the node runs.
+/// The files, other than the store, that a running node updates or watches.
 struct SideFiles {
     data_dir: PathBuf,
     addresses: AddressBook,
@@ -105,7 +106,7 @@ struct SideFiles {
 #[cfg_attr(not(feature = "metrics"), allow(dead_code, reason = "only the monitoring port reads it"))]
 struct MonitoringConfig {
     address: Option<String>,
-    /// The name of the cluster, which labels the metrics.
+    /// The cluster name, used as a label on the metrics.
     cluster: String,
     tls: Option<Arc<Tls>>,
     tokens: Option<LiveTokens>,
@@ -113,12 +114,12 @@ struct MonitoringConfig {
 
 /// Starts a node, and returns once its store is open and both ports are listening. Must be called
 /// within a Tokio runtime.
-pub async fn start(config: NodeConfig) -> Result<Host, HostError> {
+pub(crate) async fn start(config: NodeConfig) -> Result<Host, HostError> {
     start_on(Arc::new(Tcp), config).await
 }
 
 /// Like [`start`], but uses the given network instead of TCP.
-pub async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, HostError> {
+pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Host, HostError> {
     let config = config.resolve_bootstrap_once();
     preflight::check_members(&config)?;
     let insecure = preflight::check_exposure(&config)?;
@@ -232,7 +233,7 @@ fn hosted_node(
     (Arc::new(node), crashes)
 }
 
-/// The data that is checked or written in the data directory when the store is opened.
+/// The node's records in its data directory. They are checked or written when the store is opened.
 struct NodeFiles {
     identity: Identity,
     known: Arc<PeerStores>,
@@ -273,15 +274,17 @@ fn driver_spec(
             };
             let recovered = &store.loaded().expect("it was just loaded").recovered;
             let configuration = recovered.configuration(&identity.configuration);
-            // A damaged log may have lost the entries that added the other members.
+            // Skip the `--peers` check if the log is damaged and the node has had peers. The log
+            // may have lost the entries that added them, so a mismatch would prove nothing.
             if !(has_met_peers && recovered.quarantine.is_some()) {
                 preflight::check_listed_members(&dir, &listed, &identity.configuration, configuration.clone())?;
             }
-            // Set the membership before connecting: the transport must know the other members, and
-            // announce the log entry that made this node a member.
+            // Check that `wire_version` supports the configuration, then pass the configuration to
+            // the transport. This must happen before the node connects. The transport needs the
+            // member list, and announces the configuration's log index in its handshakes.
             preflight::check_version(&dir, wire_version, &configuration)?;
             membership.apply_configuration(&configuration);
-            // The new epoch must be durable before any peer learns of this start.
+            // The node's new epoch (start count) must be durable before any peer sees it.
             known.record_incarnation(recovered.epoch)?;
             lease.extend()?;
             // From here on, the data directory is known to belong to this node.
@@ -290,8 +293,8 @@ fn driver_spec(
         }),
         machine: Arc::clone(&config.machine),
         clock: node.spec.clock.clone(),
-        // Reporting the newest log entries is only useful for demos. Stop once the log is no longer
-        // short, so that a production cluster does not pay for it.
+        // Only demos display the newest log entries. Report them only while the log is short, so
+        // that a production cluster avoids the cost.
         reports_tail_until: crate::raft::Index(crate::node::TAIL_ENTRIES),
         idle_timer: Timer::system(),
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
@@ -349,27 +352,23 @@ impl Host {
     }
 
     /// Returns the address on which the node listens for peers.
-    #[must_use]
-    pub fn peer_address(&self) -> SocketAddr {
+    pub(crate) fn peer_address(&self) -> SocketAddr {
         self.peers.address()
     }
 
     /// Returns the address on which the node listens for consoles.
-    #[must_use]
-    pub fn control_address(&self) -> SocketAddr {
+    pub(crate) fn control_address(&self) -> SocketAddr {
         self.server.address()
     }
 
     /// Returns the node's alarms about its own configuration, as messages for the operator.
-    #[must_use]
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         self.node.local_alarms().map(|problem| problem.text).collect()
     }
 
     /// Returns instructions for adding this node to its cluster, if it does not know any members
     /// yet.
-    #[must_use]
-    pub fn join_instructions(&self) -> Option<String> {
+    pub(crate) fn join_instructions(&self) -> Option<String> {
         let is_new = self.node.report()?.status.configuration.members().is_empty();
         let id = self.node.spec.id;
         let address = self.peers.address();
@@ -386,7 +385,7 @@ impl Host {
     /// Runs until `stop` completes, a console crashes the node, or the node halts, and then closes
     /// the store. After `stop`, a leader first transfers leadership. If `immediate` completes, the
     /// node stops without waiting for the transfer.
-    pub async fn run(self, stop: impl Future<Output = ()>, immediate: impl Future<Output = ()>) -> Ended {
+    pub(crate) async fn run(self, stop: impl Future<Output = ()>, immediate: impl Future<Output = ()>) -> Ended {
         let Self { node, peers, mut handle, server, audit_writer, mut crashes, mut observed, files, .. } = self;
         let SideFiles { data_dir, addresses, lease, token_file } = files;
         let id = node.spec.id;
@@ -455,7 +454,8 @@ async fn run_maintenance(node: &HostedNode, peers: &Peers, mut addresses: Addres
     loop {
         node.update_peers(peers);
         addresses.save(peers.addresses());
-        // Keep the disk usage fresh, for CLI commands that connect only briefly.
+        // This call refreshes the cached size of the data directory. Without it, a CLI command that
+        // connects only briefly would see an outdated size.
         node.data_bytes();
         for (from, to, kind, count) in peers.take_drops() {
             node.emit(ClusterEventKind::Dropped { from, to, kind, count });
@@ -496,8 +496,8 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
     if *reason == HaltReason::Removed {
         preflight::record_removal(data_dir, why);
     } else {
-        // Disconnect from the peers now. A removed node skips this, because it may be a leader
-        // whose `TimeoutNow` must still be delivered.
+        // Disconnect from the peers now. A removed node stays connected until after the sleep
+        // below. If it was the leader, its `TimeoutNow` must still reach its successor.
         peers.detach();
     }
     tokio::time::sleep(HALT_GRACE).await;
@@ -506,19 +506,16 @@ async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &
 
 /// Returns whether the data directory holds a node that joined an existing cluster, and therefore
 /// learns the membership from the log.
-#[must_use]
-pub fn has_joined(data_dir: &Path) -> bool {
+pub(crate) fn has_joined(data_dir: &Path) -> bool {
     preflight::identity(data_dir).is_some_and(|record| record.configuration.members().is_empty())
 }
 
 /// Returns whether the node in the data directory was removed from its cluster.
-#[must_use]
-pub fn was_removed(data_dir: &Path) -> bool {
+pub(crate) fn was_removed(data_dir: &Path) -> bool {
     data_dir.join(preflight::REMOVED).exists()
 }
 
 /// Returns the path of the diagnostic log file in a data directory.
-#[must_use]
-pub fn log_file(data_dir: &Path) -> PathBuf {
+pub(crate) fn log_file(data_dir: &Path) -> PathBuf {
     data_dir.join("raft-tui.log")
 }

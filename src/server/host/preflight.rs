@@ -26,8 +26,8 @@ const MEMBERS_MAX: usize = 25;
 /// The name of the file that marks a node as removed from its cluster. It contains the reason.
 pub(super) const REMOVED: &str = "removed";
 
-/// The name of the file that marks a node as halted by a safety violation. It contains the
-/// evidence, and only an operator deletes it.
+/// The name of the file that marks a node as halted by a safety violation. The file describes the
+/// violation. It stays until an operator deletes it.
 const HALTED: &str = "halted";
 
 /// Reads the file that holds a node's identity, term and vote from its data directory.
@@ -41,8 +41,9 @@ pub(super) fn identity(data_dir: &Path) -> Option<Identity> {
     fence_record(data_dir).map(from_fence).or_else(|| external_store::identity(data_dir))
 }
 
-/// Fails if `--peers` matches neither the node's initial members nor its current ones. Only the log
-/// determines the membership, but such a mismatch indicates an operator error.
+/// Fails if `--peers` matches neither the cluster's initial members nor its current ones. The flag
+/// does not change the membership, which comes from the log. But a mismatch suggests that the
+/// operator has made a mistake.
 pub(super) fn check_listed_members(
     data_dir: &Path,
     listed: &[NodeId],
@@ -56,8 +57,8 @@ pub(super) fn check_listed_members(
     Err(StorageError::OtherMembers { path: data_dir.to_owned(), found, wanted })
 }
 
-/// Fails if `wire` is older than the peer protocol version that the cluster's configuration
-/// requires.
+/// Fails if the configuration `members` requires a newer peer protocol version than `wire`, the
+/// value of `--wire-version`.
 pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration) -> Result<(), StorageError> {
     if members.version() <= wire {
         return Ok(());
@@ -125,7 +126,7 @@ pub(super) fn check_exposure(config: &NodeConfig) -> Result<bool, HostError> {
 /// Records in the data directory that the node was removed from its cluster, and why.
 pub(super) fn record_removal(data_dir: &Path, message: &str) {
     if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, message.as_bytes()) {
-        // After a restart, the node will have to learn of its removal from its peers.
+        // Without this marker file, a restarted node learns of its removal only from its peers.
         tracing::warn!(%error, "cannot record the node's removal in its data directory");
     }
 }
@@ -183,7 +184,8 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
         return Ok((Some(config.cluster_id.unwrap_or(record.cluster)), record.configuration));
     }
     check_not_nested(path)?;
-    // If the file with the term and vote is unreadable, let the store report the error.
+    // The file with the node's identity, term and vote is missing or unreadable. Continue as for a
+    // new node. If the file is unreadable, opening the store will report that.
     let joins = !config.join.is_empty();
     if !config.bootstrap && !joins && holds_nothing(path) {
         return Err(HostError::NotBootstrapped { path: path.clone() });
@@ -197,9 +199,9 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
     Ok((Some(cluster), members))
 }
 
-/// Refuses to create a node directly inside another node's data directory, because that could start
-/// an empty cluster. This happens when the settings name `DIR/data` on a host that keeps its data
-/// in `DIR`.
+/// Fails if `path` is empty and its parent directory holds a node's data. The operator probably
+/// configured `DIR/data` while the data is in `DIR`. Creating a node there could start a new, empty
+/// cluster.
 fn check_not_nested(path: &Path) -> Result<(), HostError> {
     let parent = durable::parent(path);
     if holds_nothing(path) && identity(parent).is_some() {
@@ -223,9 +225,9 @@ pub(super) fn check_monitoring(address: &str, insecure: bool, has_tls: bool) -> 
     Ok(needs_tls)
 }
 
-/// Runs the startup checks without changing anything. Ports that are in use are accepted, because
-/// the node may be running.
-pub fn check(config: &NodeConfig) -> Result<(), HostError> {
+/// Runs the startup checks without changing anything. A port that is in use is not an error,
+/// because this node may already be running on it.
+pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
     let config = &config.clone().resolve_bootstrap_once();
     let metrics = config.metrics.as_deref();
     check_members(config)?;
@@ -262,8 +264,7 @@ pub fn check(config: &NodeConfig) -> Result<(), HostError> {
 }
 
 /// Returns whether a directory contains a node's data, even if the data is damaged.
-#[must_use]
-pub fn has_node_data(data_dir: &Path) -> bool {
+pub(crate) fn has_node_data(data_dir: &Path) -> bool {
     ["fence", "db/keyspaces"].iter().any(|name| data_dir.join(name).exists())
 }
 

@@ -27,7 +27,7 @@ use crate::util::{codec, random};
 
 /// The settings for restoring a node from a backup.
 #[derive(Clone, Debug)]
-pub struct RestoreOptions {
+pub(crate) struct RestoreOptions {
     pub data_dir: PathBuf,
     pub id: NodeId,
     /// All members of the new cluster.
@@ -37,13 +37,13 @@ pub struct RestoreOptions {
 }
 
 /// Opens a backup file and verifies its entire contents.
-pub fn read_backup(file: &Path) -> Result<Backup, HostError> {
+pub(crate) fn read_backup(file: &Path) -> Result<Backup, HostError> {
     Ok(Backup::open(file)?)
 }
 
 /// Creates a data directory from a backup. Does nothing if an earlier call has already created the
 /// same directory.
-pub fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
+pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
     let RestoreOptions { data_dir, id, members, cluster } = options;
     if !members.contains(id) {
         return Err(HostError::Members(format!(
@@ -81,18 +81,19 @@ fn check_free(path: &Path) -> Result<(), HostError> {
 
 /// A stopped node whose cluster has permanently lost its majority. The node's data directory is not
 /// modified, and stays locked until this value is dropped.
-pub struct Survivor {
+pub(crate) struct Survivor {
     data_dir: PathBuf,
     record: FenceRecord,
     recovered: Recovered,
     store: FjallStorage,
     was_removed: bool,
-    /// The copy of the directory that `store` reads. Declared last, so that the store is closed
-    /// first.
+    /// A temporary copy of the data directory, which `store` reads from. This field must come last,
+    /// so that `store` is closed before the copy is deleted.
     _copy: NodeDirCopy,
 }
 
-/// Returns the ID of the survivor's cluster, updated for the new name if one is given.
+/// Returns the cluster ID in `record`. If `name` is given, the part of the ID that encodes the
+/// cluster name is replaced.
 fn renamed(record: &FenceRecord, name: Option<&str>) -> u128 {
     name.map_or(record.cluster, |name| cluster_id::with_name(record.cluster, name))
 }
@@ -106,10 +107,11 @@ fn origin(record: &FenceRecord, name: Option<&str>) -> String {
     )
 }
 
-/// Returns the surviving node's ID if the directory `to` was already created from the current
-/// contents of `data_dir`, and no node has started in `to` since.
-#[must_use]
-pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
+/// Checks whether this recovery has already been done, and if so returns the recovered node's ID.
+///
+/// It counts as done if the directory `to` was created from the current contents of `data_dir`, and
+/// no node has run in `to` since.
+pub(crate) fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Option<NodeId> {
     preflight::fence_record(data_dir)
         .filter(|record| is_created_from(to, &origin(record, name)))
         .map(|record| record.node)
@@ -117,14 +119,14 @@ pub fn recovered_before(data_dir: &Path, to: &Path, name: Option<&str>) -> Optio
 
 /// Returns whether the node in the data directory belongs to a cluster with this name. The
 /// directory stores only a hash of the name.
-#[must_use]
-pub fn has_cluster_name(data_dir: &Path, name: &str) -> bool {
+pub(crate) fn has_cluster_name(data_dir: &Path, name: &str) -> bool {
     preflight::fence_record(data_dir).is_some_and(|record| cluster_id::has_name(record.cluster, name))
 }
 
 impl Survivor {
-    /// Loads the data directory of a stopped node, to be recovered into the new directory `to`.
-    pub fn open(data_dir: &Path, to: &Path) -> Result<Self, HostError> {
+    /// Loads a stopped node's data from `data_dir`. The recovered data will later be written to the
+    /// new directory `to`.
+    pub(crate) fn open(data_dir: &Path, to: &Path) -> Result<Self, HostError> {
         preflight::check_data_dir(data_dir)?;
         let record = preflight::fence_record(data_dir).ok_or_else(|| HostError::DataDir {
             path: data_dir.to_owned(),
@@ -149,36 +151,33 @@ impl Survivor {
         }
     }
 
-    #[must_use]
-    pub const fn id(&self) -> NodeId {
+    pub(crate) const fn id(&self) -> NodeId {
         self.record.node
     }
 
-    /// Returns the last cluster configuration that the survivor knows.
-    #[must_use]
-    pub fn members(&self) -> Configuration {
+    /// Returns the newest cluster configuration in the surviving node's data.
+    pub(crate) fn members(&self) -> Configuration {
         self.recovered.configuration(&self.record.configuration)
     }
 
-    /// Returns the position of the survivor's last log entry, or of its snapshot if that is newer.
-    #[must_use]
-    pub fn last(&self) -> LogPosition {
+    /// Returns the position of the surviving node's last log entry, or of its snapshot if that is
+    /// newer.
+    pub(crate) fn last(&self) -> LogPosition {
         let snapshot = self.recovered.snapshot.as_ref().map(|meta| meta.last);
         let entry = self.recovered.entries.last().map(Entry::position);
         entry.max(snapshot).unwrap_or_default()
     }
 
     /// Returns a warning for each reason why the survivor may be missing writes.
-    #[must_use]
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let removed = || "it was removed from its cluster, and is missing all later writes".to_owned();
         let damaged = |reason: &String| format!("its log was damaged ({reason}), and only a part of it is left");
         self.recovered.quarantine.iter().map(damaged).chain(self.was_removed.then(removed)).collect()
     }
 
-    /// Creates the data directory of a node that has the survivor's state and is the only member of
-    /// a new cluster. The cluster keeps its old name unless `name` is given.
-    pub fn create_cluster(self, name: Option<&str>) -> Result<(), HostError> {
+    /// Creates a data directory with the surviving node's state. The node becomes the only member
+    /// of a new cluster. That cluster takes the old cluster's name unless `name` is given.
+    pub(crate) fn create_cluster(self, name: Option<&str>) -> Result<(), HostError> {
         let id = self.id();
         let members = self.members();
         let last = self.last();
@@ -186,7 +185,8 @@ impl Survivor {
             let message = format!("{id} has never been a member of its cluster, so there is nothing to recover");
             return Err(HostError::Members(message));
         }
-        // Bind the copy first, so that it is dropped after the store.
+        // Locals are dropped in reverse order. Bind `_copy` first, so that the temporary copy of
+        // the data directory outlives `store`.
         let Self { _copy, data_dir, record, recovered, store, was_removed: _ } = self;
         let Recovered { hard_state, snapshot, mut entries, .. } = recovered;
         let covered = snapshot.as_ref().map(|meta| (meta.last.index, meta.chain, meta.proposed_at_us));

@@ -41,8 +41,8 @@ use crate::util::mutants::mutant;
 use crate::util::sync::lock;
 use crate::util::units::duration;
 
-/// The maximum number of term ranges in a node's state, so that the state fits in a frame. The
-/// newest ranges are kept.
+/// The maximum number of term runs in the state sent to consoles. A run is a range of log entries
+/// with the same term. Older runs are dropped so that the state fits in a frame.
 const TERM_RUNS_MAX: usize = 4_096;
 
 /// The delay between attempts to transfer leadership on shutdown.
@@ -66,8 +66,8 @@ pub(crate) trait Network: Send + Sync {
     /// Returns the measurements of the links between the node and its peers.
     fn link_measurements(&self) -> Vec<LinkMeasurements>;
 
-    /// Returns the messages that the node has just sent. Only implemented where cluster time can be
-    /// slowed enough to display messages in flight.
+    /// Returns the messages that the node has just sent, for display while in flight. A network
+    /// implements this only if its clock can be slowed enough to see them.
     fn sent(&self) -> Vec<SentMessage> {
         Vec::new()
     }
@@ -146,14 +146,14 @@ impl Network for Peers {
 /// The parts of a hosted node that persist across its restarts.
 pub(crate) struct HostedNodeSpec {
     pub(crate) id: NodeId,
-    /// The members listed at startup and their peer addresses, including this node.
+    /// The ID and peer address of each member that was listed at startup, including this node.
     pub(crate) members: Vec<(NodeId, String)>,
     /// The state machine's command set, used to describe commands.
     pub(crate) commands: &'static dyn CommandSet,
     pub(crate) clock: ClusterClock,
     pub(crate) timing: Timing,
     pub(crate) disk: FaultHandle,
-    /// The channel for requesting that the node be terminated as if it had been killed.
+    /// Sending on this channel terminates the node as if it had been killed.
     pub(crate) crashes: mpsc::Sender<()>,
     /// Whether other machines can connect without authentication or encryption.
     pub(crate) insecure: bool,
@@ -221,7 +221,8 @@ impl HostedNode {
         let _ = self.network.set(network);
     }
 
-    /// Sets the tokens whose alarms the node reports. Only the first call has an effect.
+    /// Gives the node its access tokens, so that it can raise alarms about the token file. Only the
+    /// first call has an effect.
     pub(crate) fn set_tokens(&self, tokens: LiveTokens) {
         let _ = self.tokens.set(tokens);
     }
@@ -318,7 +319,7 @@ impl HostedNode {
         self.events.write_journal(self.spec.clock.now(), what, true);
     }
 
-    /// Records in the journal that the node's run ended abnormally, in `run_state`.
+    /// Records in the journal that the node stopped abnormally. `run_state` says how.
     pub(crate) fn journal_run_state(&self, run_state: RunState) {
         let what = ClusterEventKind::RunState { node: self.spec.id, run_state };
         self.events.write_journal(self.spec.clock.now(), what, true);
@@ -367,9 +368,11 @@ impl HostedNode {
         }
     }
 
-    /// Returns a refusal if this leader cannot open client sessions, because not every member is
-    /// known to support them. Members may still be connecting, so the refusal is retryable at
-    /// first, and only later says that sessions are unsupported.
+    /// Returns a refusal if this node is the leader but cannot open client sessions. Sessions
+    /// require every member to have announced support for them.
+    ///
+    /// Members may still be connecting, so the client may retry during the first `SESSION_GRACE`.
+    /// After that, the refusal says that sessions are unsupported.
     fn session_refusal(&self) -> Option<ControlReply> {
         let report = self.report()?;
         let mut since = lock(&self.without_sessions_since);
@@ -425,7 +428,7 @@ impl Responder for Caller {
     fn answer(self, outcome: ClientOutcome) {
         match self {
             Self::Client(to) => to.reply(ControlReply::Client(outcome)),
-            // The caller may have stopped waiting.
+            // Ignore a failed send, because the caller may have stopped waiting.
             Self::Task(reply_tx) => drop(reply_tx.send(outcome)),
         }
     }
@@ -544,8 +547,9 @@ impl NodeService for HostedNode {
         let request = match level {
             Level::Linearizable => ClientRequest::Read { query, by_lease: false },
             Level::Lease => {
-                // A member with a different election timeout, or with leases disabled, would not
-                // keep the promise that a lease relies on.
+                // A lease relies on the followers not voting for one election timeout. A member
+                // with a different timeout, or with leases disabled, might vote sooner. So use the
+                // lease only if all members have the same settings.
                 let by_lease = self.network.get().is_some_and(|network| network.settings_agree());
                 ClientRequest::Read { query, by_lease }
             }
@@ -560,8 +564,8 @@ impl NodeService for HostedNode {
             let gone = || Refused::new(RefusalCode::NotRunning, "the node is not running");
             let requests = requests.ok_or_else(gone)?;
             let (to, mut state) = mpsc::channel(1);
-            // A linearizable read waits until the node has applied every acknowledged write. Its
-            // result is not used.
+            // Do a linearizable read before freezing the state, and ignore its value. The read
+            // completes only once the node has applied every acknowledged write.
             let read = ClientRequest::Read { query: Bytes::new(), by_lease: false };
             for request in [read, ClientRequest::Freeze(to)] {
                 let (reply_tx, reply_rx) = oneshot::channel();
@@ -601,7 +605,8 @@ impl NodeService for HostedNode {
         let is_stalled = disk.delay_us == Some(STALLED_US);
         let delay = ClusterDuration::from_micros(disk.delay_us.filter(|_| !is_stalled).unwrap_or(0));
         let previous = self.spec.disk.rules();
-        // A batch consists of a write and a sync, so each gets half of the delay.
+        // `delay` applies to a whole batch, but `latency_us` applies to each disk operation. A
+        // batch takes two operations, a write and a sync, so halve the delay.
         let wanted = DiskRules {
             latency_us: self.spec.clock.to_real(delay).as_micros() as u64 / 2,
             stall: is_stalled.then_some(Stall::UntilHealed),
@@ -629,8 +634,8 @@ impl NodeService for HostedNode {
     }
 }
 
-/// A cache of log entry descriptions. Consoles poll many times per second, but each entry is
-/// described only once.
+/// Caches the display form of the newest log entries. Consoles poll many times per second, and the
+/// cache avoids formatting the same entry each time.
 #[derive(Default)]
 struct LogTail(Mutex<Arc<[LogEntry]>>);
 

@@ -86,7 +86,7 @@ fn damaged_or_truncated_backup_is_refused() {
 }
 
 #[test]
-fn backup_overwrites_existing_file_only_if_allowed_and_complete() {
+fn existing_file_is_replaced_only_by_complete_backup_with_overwrite() {
     let root = temp_root();
     let path = root.path().join("a.backup");
     fs::write(&path, "mine").unwrap();
@@ -136,7 +136,7 @@ fn created_data_dir_contains_the_given_snapshot() {
 }
 
 #[test]
-fn disaster_recovery_leaves_source_unchanged_and_refuses_missing_database() {
+fn recovery_keeps_old_data_dir_intact_and_fails_without_database() {
     let root = tempfile::tempdir().unwrap();
     let (dir, _) = populated_node_dir(root.path());
     let before = tree(&dir);

@@ -193,7 +193,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
         |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { why, .. } if why.contains("votes")),
     )
     .await;
-    // An undecodable part makes the client request the full state.
+    // If a state delta cannot be decoded, the client requests the full state.
     let mut console = node.accept(&welcome(1)).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
     console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 1)) }).await;
@@ -269,7 +269,8 @@ async fn strings_from_a_node_are_sanitized() {
         .await;
     shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {
-        // `Debug` prints a raw control character as `\u{…}`, but a sanitized character as `\\u{…}`.
+        // `Debug` prints a raw control character as `\u{…}`, and a sanitized one as `\\u{…}`.
+        // Remove the double backslashes, so that only raw characters match below.
         let bare = shown.replace("\\\\", "");
         for wrong in ["\\u{1b}", "\\u{7}", "\\u{9b}", "\\u{202e}", "\\r", "\\n"] {
             assert!(!bare.contains(wrong), "{wrong} in {shown}");

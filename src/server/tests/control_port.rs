@@ -347,7 +347,8 @@ async fn request_with_outdated_precondition_is_refused() {
     let refused = console.request_with_id(2, Some(other_incarnation), set("SET a 1")).await;
     assert!(matches!(&refused, ControlReply::Refused { why, .. } if why.contains("has restarted")), "{refused:?}");
     assert!(lock(&fixture.node.submitted).is_empty());
-    // A precondition that expects a non-leader is met by any role except leader, in any term.
+    // If the precondition names a role other than leader, it only requires that the node is not the
+    // leader. The exact role and term are ignored.
     let campaigned = Precondition { term: Term(7), role: Role::Candidate, ..follower_precondition() };
     for (id, standing) in [(3, follower_precondition()), (4, campaigned)] {
         assert!(matches!(
@@ -377,7 +378,7 @@ async fn injected_faults_expire_after_their_ttl() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn injected_faults_end_only_for_session_that_stops_pinging() {
+async fn faults_of_silent_session_end_while_those_of_active_session_remain() {
     let fixture = ServerFixture::new(BOTH_KEYS, Some(tokens()));
     let mut silent = fixture.chaos_console(1).await;
     let mut active = fixture.chaos_console(2).await;
@@ -388,7 +389,8 @@ async fn injected_faults_end_only_for_session_that_stops_pinging() {
     }
     active.request(slow).await;
     assert!(lock(&fixture.node.rules).0.is_cut(NodeId(1), NodeId(3)));
-    // Both connections stay open, but only messages keep a session alive.
+    // An open connection alone does not keep a session alive. Only `active` sends pings, so the
+    // session of `silent` expires.
     for _ in 0..10 {
         sleep(Duration::from_secs(2)).await;
         active.send(&FromConsole::Alive { echo: 1 }).await;

@@ -104,7 +104,7 @@ fn fault_lease_expires_exactly_at_its_ttl() {
 }
 
 #[test]
-fn lease_expires_when_session_is_silent() {
+fn fault_lease_expires_when_its_session_goes_silent() {
     mutants::activate_from_env();
     let mut leases = leases();
     leases.activate(7, "cora", &cut(1, TTL_MS_MAX), 0).unwrap();

@@ -61,7 +61,7 @@ fn destructive_requests_are_allowed_only_while_session_is_unlocked() {
 }
 
 #[test]
-fn unlocking_destructive_requests_is_limited_by_access_and_duration() {
+fn session_unlock_rejects_insufficient_access_and_invalid_duration() {
     let arm = |access, ms, reason: &str, has| policy::arm(access, ms, reason, has, BOTH_KEYS, 5);
     assert_eq!(
         arm(Access::Chaos, 10, " a drill ", Access::Chaos).map(|armed| (armed.until_ms, armed.reason)),
@@ -116,7 +116,8 @@ fn docs_list_every_exit_code() {
     let text = include_str!("../../../docs/reference/exit-codes.md");
     let codes =
         source.lines().filter_map(|line| line.trim().split_once(" = ")?.1.strip_suffix(',')?.parse::<u8>().ok());
-    // The exit codes of `check` are documented in a separate section.
+    // Skip codes 2 to 4. They belong to the `check` command, and are documented in a separate
+    // section.
     let missing: Vec<_> =
         codes.filter(|code| !(2..=4).contains(code) && !text.contains(&format!("| {code} | "))).collect();
     assert!(missing.is_empty(), "docs/reference/exit-codes.md lacks the exit codes {missing:?}");

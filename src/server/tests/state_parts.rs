@@ -20,7 +20,7 @@ fn text(length: u64) -> String {
     "x".repeat(length as usize)
 }
 
-/// Returns a Raft status in which each field has one of a few random values.
+/// Returns a random Raft status. Each field is drawn from a small set of values.
 fn status(few: &mut impl FnMut() -> u64) -> Status {
     Status {
         id: NodeId(1 + few()),
@@ -53,7 +53,7 @@ fn status(few: &mut impl FnMut() -> u64) -> Status {
     }
 }
 
-/// Returns a node report in which each field has one of a few random values.
+/// Returns a random node report. Each field is drawn from a small set of values.
 fn report(few: &mut impl FnMut() -> u64) -> OwnReport {
     let status = status(few);
     let mut latency = || Latency { p50_us: Some(few()), p99_us: None };
@@ -181,7 +181,7 @@ fn node_state_delta_omits_unchanged_parts() {
 }
 
 #[test]
-fn first_raft_status_report_forces_full_state_instead_of_delta() {
+fn state_delta_cannot_add_or_remove_the_node_report() {
     let new = random_state(5);
     let old = NodeState { own: None, ..new.clone() };
     for (old, new) in [(&old, &new), (&new, &old)] {

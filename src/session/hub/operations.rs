@@ -29,7 +29,7 @@ use crate::model::{
     Access, Answer, Can, ClusterEventKind, Judgement, Operation, OperationId, Pace, PastForecast, RefusalCode, Refused,
     Request, RunState, Target, policy,
 };
-use crate::raft::{self, NodeId, format_node_ids};
+use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::{Answered, NodeRequest};
 use crate::util::text::Untrusted;
 use crate::util::units;
@@ -475,7 +475,7 @@ impl Hub {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();
                         Answer::TimedOut {
-                            why: format!("no response from {} yet: see its log", raft::format_node_ids(&slow)),
+                            why: format!("no response from {} yet: see its log", format_node_ids(&slow)),
                         }
                     } else {
                         return true;

@@ -14,7 +14,7 @@ use crate::node::ClientOutcome;
 use crate::raft::{Index, NodeId, Term};
 
 /// Receives the records of a history.
-pub type HistorySink<'a> = &'a mut (dyn FnMut(&HistoryRecord) + Send);
+pub(crate) type HistorySink<'a> = &'a mut (dyn FnMut(&HistoryRecord) + Send);
 
 /// Writes client operations as history records, if a sink is set.
 #[derive(Default)]

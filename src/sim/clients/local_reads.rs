@@ -17,7 +17,7 @@ use crate::sim::events::{Action, SimEvent};
 use crate::sim::host::{Hosts, node_id};
 use crate::sim::plan::{RunPlan, Stream};
 
-/// The random stream and mean interval of local reads.
+/// Issues local reads at random times, on average `interval_us` apart.
 pub(in crate::sim) struct LocalReads {
     rng: Rng,
     interval_us: u64,
@@ -54,8 +54,8 @@ impl LocalReads {
             choice => KvQuery::Get { key: clients.key(slot, if choice < 3 { 'c' } else { 'k' }) },
         };
         if rng.chance(1, 16) && hosts[target].is_up() {
-            // A real node uses its input queue for backups, and whenever the state machine may be
-            // busy.
+            // Sometimes send the request through the input queue. A real node does so for backups,
+            // and for local reads while its state machine may be busy.
             let ticket = hosts[target].new_ticket();
             let input = if rng.chance(1, 4) {
                 NodeInput::Freeze(ticket)

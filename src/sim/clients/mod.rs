@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-pub use self::history::HistorySink;
+pub(crate) use self::history::HistorySink;
 use self::history::HistoryWriter;
 pub(super) use self::local_reads::LocalReads;
 use self::sessions::InSession;
@@ -92,7 +92,7 @@ struct Operation {
 
 #[derive(Clone, Debug, Default)]
 struct Client {
-    /// The number of the operation that the client is waiting for.
+    /// The id of the operation that the client is waiting for.
     open: Option<u64>,
     /// The host that the client believes to be the leader.
     leader: Option<usize>,
@@ -105,14 +105,15 @@ pub(super) struct Clients<'a> {
     rng: Rng,
     /// The random stream that chooses when to read from nodes that missed a leader change.
     stale_read_rng: Rng,
-    clients: Vec<Client>,
+    states: Vec<Client>,
     operations: BTreeMap<u64, Operation>,
-    /// The number of operations started so far, which is also the number of the newest one.
+    /// The number of operations started so far. This is also the id of the newest operation.
     invoked: u64,
     /// The number of operations that clients may still start.
     remaining: u64,
     answered: u64,
-    /// The number of operations on each key slot so far.
+    /// The number of operations so far on each slot of the key set. A slot moves on to a new key
+    /// every `OPERATIONS_PER_KEY` operations.
     slot_uses: Vec<u64>,
     /// The last value that a client saw in each key.
     last_seen: BTreeMap<Bytes, Option<Bytes>>,
@@ -132,9 +133,9 @@ impl<'a> Clients<'a> {
         Self {
             rng: plan.rng(Stream::Clients),
             stale_read_rng: plan.rng(Stream::FormerLeaders),
-            // Add one client that probes the cluster after healing, and one client per node that
-            // reads from that node after a leader change.
-            clients: vec![Client::default(); (plan.clients + 1 + plan.all_nodes()) as usize],
+            // Add extra clients. One probes the cluster after healing. Each node also gets one,
+            // which reads from the node after a leader change.
+            states: vec![Client::default(); (plan.clients + 1 + plan.all_nodes()) as usize],
             operations: BTreeMap::new(),
             invoked: 0,
             remaining: plan.operations,
@@ -165,7 +166,8 @@ impl<'a> Clients<'a> {
         Bytes::from(format!("{letter}{slot}.{generation}"))
     }
 
-    /// Returns the number of acknowledged writes of the client that probes the healed cluster.
+    /// Returns the number of acknowledged probes. A probe is a write that tests whether the healed
+    /// cluster makes progress.
     pub(super) fn probes_answered(&self) -> u64 {
         self.probes_answered
     }
@@ -181,7 +183,7 @@ impl<'a> Clients<'a> {
 
     /// Starts a client's next operation, unless it already has one open or the fault phase is over.
     pub(super) fn invoke(&mut self, ctx: &mut Context<'_>, client: usize) {
-        if ctx.is_healing() || self.remaining == 0 || self.clients[client].open.is_some() {
+        if ctx.is_healing() || self.remaining == 0 || self.states[client].open.is_some() {
             return;
         }
         self.remaining -= 1;
@@ -196,7 +198,7 @@ impl<'a> Clients<'a> {
     /// nothing while the previous probe is open.
     pub(super) fn probe(&mut self, ctx: &mut Context<'_>, choose_host: impl FnOnce() -> Option<usize>) {
         let client = probe_client(&ctx.plan);
-        if self.clients[client].open.is_some() {
+        if self.states[client].open.is_some() {
             return;
         }
         self.invoked += 1;
@@ -211,13 +213,13 @@ impl<'a> Clients<'a> {
 
     /// Stops waiting for the open probe write, so that another can start.
     pub(super) fn abandon_probe(&mut self, plan: &RunPlan) {
-        self.clients[probe_client(plan)].open = None;
+        self.states[probe_client(plan)].open = None;
     }
 
     fn draw_host(&mut self, plan: &RunPlan, client: usize, request: &Request) -> usize {
         let random_host = self.rng.below(plan.all_nodes()) as usize;
         let picks_random = self.rng.chance(1, 4) || (matches!(request, Request::Query(..)) && self.rng.chance(1, 2));
-        self.clients[client].leader.filter(|_| !picks_random).unwrap_or(random_host)
+        self.states[client].leader.filter(|_| !picks_random).unwrap_or(random_host)
     }
 
     fn draw_request(&mut self, plan: &RunPlan) -> Request {
@@ -261,7 +263,7 @@ impl<'a> Clients<'a> {
     /// false if that client already has an open operation.
     pub(super) fn read_from(&mut self, ctx: &mut Context<'_>, key: &Bytes, host: usize, wait_us: u64) -> bool {
         let client = probe_client(&ctx.plan) + 1 + host;
-        if self.clients[client].open.is_some() {
+        if self.states[client].open.is_some() {
             return false;
         }
         self.invoked += 1;
@@ -305,11 +307,11 @@ impl<'a> Clients<'a> {
         };
         let in_session = command.as_ref().and_then(|_| self.next_session_command(client, host));
         self.history.invoked(ctx.now_us(), client, node_id(host), || request.recorded());
-        self.clients[client].open = Some(number);
+        self.states[client].open = Some(number);
         self.operations.insert(number, Operation { client, request, invoked_us: ctx.now_us(), in_session });
         #[cfg(test)]
         if command.is_some() {
-            self.first_write_us.get_or_insert(ctx.now_us());
+            self.first_write_us.get_or_insert_with(|| ctx.now_us());
         }
         ctx.checker.invoked(number, command.as_deref());
         ctx.schedule(wait_us, SimEvent::RequestArrives { operation: number, host });
@@ -380,7 +382,7 @@ impl<'a> Clients<'a> {
             return self.on_late_response(ctx, operation, &response);
         };
         let client = pending.client;
-        self.clients[client].open = None;
+        self.states[client].open = None;
         if ctx.is_memory_corrupted() {
             return Ok(());
         }
@@ -418,18 +420,18 @@ impl<'a> Clients<'a> {
                 ctx.coverage.hit(Situation::WriteUnknown);
                 ctx.checker.outcome_unknown(operation);
                 self.record(&pending, None, None);
-                // For a retried command, a late answer to one attempt proves nothing about the
-                // others.
+                // Keep the request so that a late answer can be checked. Skip session commands:
+                // they are retried, and an answer to one attempt proves nothing about the others.
                 if pending.in_session.is_none() {
                     self.timed_out.insert(operation, pending.request);
                 }
-                self.clients[client].leader = None;
+                self.states[client].leader = None;
             }
             (Request::Query(..), response) => {
                 ctx.coverage.hit(Situation::ReadFailed);
                 ctx.checker.refused(operation, None)?;
                 if let Response::Outcome(ClientOutcome::NotLeader { leader }) = response {
-                    self.clients[client].leader = leader.map(host_index);
+                    self.states[client].leader = leader.map(host_index);
                 }
                 self.timed_out.insert(operation, pending.request);
             }
@@ -445,14 +447,15 @@ impl<'a> Clients<'a> {
         match response {
             Response::Outcome(ClientOutcome::NotLeader { leader }) => {
                 ctx.coverage.hit(Situation::WriteRefused);
-                self.clients[client].leader = leader.map(host_index);
+                self.states[client].leader = leader.map(host_index);
             }
             Response::Outcome(ClientOutcome::Busy { .. }) => ctx.coverage.hit(Situation::WriteBusy),
             _ => ctx.coverage.hit(Situation::EntryReplaced),
         }
     }
 
-    /// Checks an answer that arrives after its client has timed out, which must still be correct.
+    /// Checks an answer that arrives after its client has timed out. Even a late answer must be
+    /// correct.
     fn on_late_response(&mut self, ctx: &mut Context<'_>, operation: u64, response: &Response) -> CheckResult {
         let Some(request) = self.timed_out.remove(&operation) else { return Ok(()) };
         match (request, response) {
@@ -548,8 +551,8 @@ impl<'a> Clients<'a> {
         Ok(())
     }
 
-    /// Records the read results among a node's last outputs before a violation, because one of
-    /// those results may be the evidence.
+    /// Adds the read results in `outputs` to the history. These are a node's last outputs before a
+    /// violation, so one of the results may be the evidence for it.
     pub(super) fn record_last_answers(&mut self, ctx: &Context<'_>, host: &Host, outputs: &[NodeOutput]) {
         for output in outputs {
             if let NodeOutput::Answer(ticket, outcome @ ClientOutcome::Value { .. }) = output

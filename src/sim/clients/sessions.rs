@@ -1,9 +1,9 @@
 //! Clients with sessions, which retry a command on any node until they learn its outcome (thesis
 //! 6.3).
 //!
-//! In half of the seeds, some clients use sessions. Each opens a session with its first operation,
-//! and a new one when that expires. Clients sometimes acknowledge fewer replies than they have
-//! received, so that nodes retain more.
+//! In half of the runs, some clients use sessions. Such a client opens a session as its first
+//! operation, and opens another if the session expires. Clients sometimes acknowledge fewer replies
+//! than they have received, so that nodes must cache more replies.
 //!
 //! A retried command keeps its sequence number. A command that may have been applied in one session
 //! is never sent in another.
@@ -46,12 +46,12 @@ fn unknown() -> Response {
 impl Clients<'_> {
     /// Returns whether the client must open a session before its next operation.
     pub(super) fn needs_session(&self, client: usize, plan: &RunPlan) -> bool {
-        (client as u64) < plan.session_clients && self.clients[client].session.is_none()
+        (client as u64) < plan.session_clients && self.states[client].session.is_none()
     }
 
     /// Assigns a sequence number to the client's next command. Returns `None` if it has no session.
     pub(super) fn next_session_command(&mut self, client: usize, host: usize) -> Option<InSession> {
-        let (session, last) = self.clients[client].session.as_mut()?;
+        let (session, last) = self.states[client].session.as_mut()?;
         *last += 1;
         let session = *session;
         let number = *last;
@@ -83,7 +83,7 @@ impl Clients<'_> {
             }
             Response::Outcome(ClientOutcome::SessionExpired) => {
                 ctx.coverage.hit(Situation::SessionGone);
-                self.clients[pending.client].session = None;
+                self.states[pending.client].session = None;
                 return Ok(Some(unknown()));
             }
             Response::Outcome(ClientOutcome::NotLeader { leader }) => leader.map(host_index),
@@ -103,6 +103,7 @@ impl Clients<'_> {
         };
         let timed_out = matches!(response, Response::Timeout);
         // A timed-out attempt may still be in flight, and arrive long after the command completed.
+        // Simulate this by sometimes sending a late copy.
         let copy = match &pending.request {
             Request::Command(_, bytes) if timed_out && self.rng.chance(1, 4) => Some((sent.host, sent.request(bytes))),
             _ => None,
@@ -135,7 +136,7 @@ impl Clients<'_> {
         ctx.checker.outcome_unknown(operation);
         if let Response::Outcome(ClientOutcome::Applied { position, .. }) = response {
             ctx.coverage.hit(Situation::SessionOpened);
-            self.clients[client].session = Some((position.index.0, 0));
+            self.states[client].session = Some((position.index.0, 0));
         }
     }
 }

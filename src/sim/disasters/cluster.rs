@@ -27,8 +27,8 @@ pub(super) type DataDirectory = (MemoryDisk, PeerRecords);
 pub(super) struct ScriptedCluster<'a> {
     pub(super) world: World<'a>,
     pub(super) rng: Rng,
-    /// The situations counted by the script. They are kept apart from the world's coverage, so that
-    /// a script cannot hide a gap in the random faults.
+    /// The script's own coverage counters. They are separate from the world's, so that a script
+    /// can't hide that the random faults never reach a situation.
     pub(super) coverage: Coverage,
 }
 

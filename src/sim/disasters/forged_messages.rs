@@ -36,7 +36,8 @@ impl Forger {
         }
     }
 
-    /// Returns a position whose index and term are offset from those of the last log entry.
+    /// Returns the position of the last log entry, with `indexes` added to its index and `terms`
+    /// added to its term.
     fn position(&self, indexes: i64, terms: i64) -> LogPosition {
         let LogPosition { index, term } = self.status.last;
         LogPosition::new(index.0.saturating_add_signed(indexes), term.0.saturating_add_signed(terms))
@@ -154,7 +155,7 @@ fn reacts(cluster: &mut ScriptedCluster<'_>, host: usize, messages: Vec<Envelope
 }
 
 pub(super) fn run(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
-    // Move to a second term, so that forged positions can refer to an earlier one.
+    // Move to a second term, so that forged log positions can refer to an earlier term.
     let [other, leader, follower] = cluster.form()?;
     let ticket = cluster.world.hosts[other].new_ticket();
     cluster.world.send_input(other, NodeInput::Transfer { ticket, to: Some(node_id(leader)) })?;

@@ -34,7 +34,8 @@ pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.coverage.hit(Situation::FirstStartRefused);
     cluster.stop(intact)?;
     cluster.start(wiped)?;
-    // Vary the delay, so that the intact member's refusal may also arrive during the election.
+    // Give the wiped nodes a random head start. The intact member then sometimes returns and
+    // refuses them in the middle of their election.
     let head_start_us = cluster.rng.below(SECOND);
     cluster.run_for(head_start_us)?;
     cluster.coverage.hit_if(Situation::SecondClusterStopped, cluster.world.hosts.leader().is_some());
@@ -49,8 +50,8 @@ pub(super) fn wiped_founders(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     require_no_service(cluster, wiped)
 }
 
-/// Checks that a founding member that starts late is admitted, even if a member that joined
-/// afterwards dials it.
+/// Checks that a founding member can start for the first time after the cluster has formed. This
+/// must work even if a non-founding member has already joined and dials it.
 pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     for host in ALL {
         if host == 2 && cluster.rng.chance(1, 2) {
@@ -63,8 +64,9 @@ pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.converge(&ALL).map(drop)
 }
 
-/// Damages the log of the only founding member, so that the node believes it is the only voter. The
-/// node must halt if that is true, and otherwise recover from its peers.
+/// Damages the log of a cluster's only founding member. The node forgets any members added later,
+/// so it believes that it is the only voter. If it really is alone, it must halt. Otherwise it must
+/// recover from its peers.
 pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let has_peers = cluster.rng.chance(1, 2);
     if has_peers {
@@ -86,9 +88,9 @@ pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult 
     cluster.converge(&ALL).map(drop)
 }
 
-/// Starts a node on an old copy of its data directory, so that both peers refuse the node. It must
-/// stay excluded until one peer has lost its record of the node and the other peer has been
-/// replaced.
+/// Starts a node on an old copy of its data directory, so that both peers refuse the node. The node
+/// must stay excluded as long as a current member refuses it. The script then erases one peer's
+/// record of the node and replaces the other peer, which readmits the node.
 pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let [leader, copied, replaced] = cluster.form()?;
     let copy = cluster.copy_directory(copied);
@@ -98,7 +100,8 @@ pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult 
     }
     cluster.stop(&[copied])?;
     cluster.replace_directory(copied, copy);
-    // Repeated restarts can give the copy a higher epoch than the original had.
+    // Each restart raises the copy's epoch (its count of starts), possibly beyond the original's.
+    // The peers must still refuse the copy.
     for _ in 0..=cluster.rng.below(3) {
         cluster.stop(&[copied])?;
         cluster.start(&[copied])?;

@@ -1,4 +1,5 @@
-//! Scripts in which a follower is restored from a volume snapshot, which no handshake can detect.
+//! Disaster scripts that restore a follower's disk from a volume snapshot. The peers' handshakes
+//! cannot detect such a rollback.
 
 use super::cluster::{ALL, ScriptedCluster, require};
 use crate::check::CheckResult;
@@ -9,12 +10,13 @@ use crate::sim::coverage::Situation;
 use crate::sim::host::node_id;
 use crate::sim::plan::{MS, SECOND};
 
-/// The maximum time until a node has stored its commit index on disk. The stored index lags by 100
-/// ms plus a tick.
+/// How long to wait for a node to store its commit index on disk. A node takes up to 100 ms plus a
+/// tick to do so.
 const COMMIT_RECORD_DELAY_US: u64 = 150 * MS;
 
-/// Rolls a follower back so that only the leader has the last `writes` acknowledged writes. Returns
-/// the leader, the restored follower and the lagging follower.
+/// Commits `writes` writes while one follower is down, and then rolls back the other follower's
+/// disk. Only the leader still has these writes. Returns the leader, the restored follower and the
+/// lagging follower.
 fn roll_back(cluster: &mut ScriptedCluster<'_>, writes: u64) -> Checked<[usize; 3]> {
     let hosts @ [leader, restored, lagging] = cluster.form()?;
     let copy = cluster.copy_directory(restored);
@@ -26,8 +28,9 @@ fn roll_back(cluster: &mut ScriptedCluster<'_>, writes: u64) -> Checked<[usize; 
     Ok(hosts)
 }
 
-/// Lets the two outdated followers elect a leader. The former leader must halt rather than delete
-/// the only copy of the acknowledged writes.
+/// Rolls back a follower without the leader noticing, and lets the two outdated followers elect a
+/// new leader. The former leader has the only copy of some acknowledged writes. It must halt rather
+/// than delete them.
 pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(4);
     let [former, restored, lagging] = roll_back(cluster, writes)?;
@@ -55,7 +58,8 @@ pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     }
     cluster.start(&others)?;
     let leader = cluster.converge(&others)?;
-    // A snapshot that ends after the lost writes would not reveal the conflict.
+    // In variant 0, write fewer entries than were lost. If the new leader's snapshot ended after
+    // the lost entries, it would not reveal the conflict with them.
     let more = cluster.rng.below(if variant == 0 { writes } else { 6 });
     cluster.run_for(if variant == 0 { SECOND } else { 0 })?;
     cluster.write(leader, more)?;
@@ -75,8 +79,9 @@ pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     Ok(())
 }
 
-/// Lets the leader detect that a restored follower has lost entries, and then stops the leader.
-/// Whatever else happens to the restored node, it must not help elect another leader.
+/// Restores a follower from an old copy of its disk. Once the leader has detected the lost entries,
+/// stops the leader. Whatever else happens to the restored node, it must not help elect another
+/// leader.
 pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(3);
     let [leader, restored, lagging] = roll_back(cluster, writes)?;

@@ -139,7 +139,7 @@ impl Driver {
                 PendingRequest::Command { operation, command: command.clone() }
             }
             NodeInput::InSession { request: SessionRequest::Submit { stamp, command }, .. } => {
-                // Forget the commands of this session that the client no longer waits for.
+                // Forget this session's commands once the client has stopped waiting for them.
                 self.session_commands
                     .retain(|(session, number), _| *session != stamp.session || *number >= stamp.unanswered);
                 let key = (stamp.session, stamp.number);

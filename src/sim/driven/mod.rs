@@ -34,7 +34,7 @@ const START_US: u64 = 50_000;
 
 /// The configuration of an externally driven cluster.
 #[derive(Clone, Debug)]
-pub struct DrivenPlan {
+pub(crate) struct DrivenPlan {
     pub seed: u64,
     /// The number of initial members.
     pub nodes: u64,
@@ -91,7 +91,7 @@ impl DrivenPlan {
 
 /// The role, term and commit index of a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeProgress {
+pub(crate) struct NodeProgress {
     pub role: Role,
     pub term: Term,
     pub commit: Index,
@@ -105,8 +105,7 @@ pub struct DrivenWorld {
 
 impl DrivenWorld {
     /// Creates a cluster at time 0 whose nodes are not yet running.
-    #[must_use]
-    pub fn new(plan: &DrivenPlan) -> Self {
+    pub(crate) fn new(plan: &DrivenPlan) -> Self {
         let mut world = World::new(plan.run_plan(), None);
         world.driver = Some(Driver::default());
         world.network.enable_tap();
@@ -125,25 +124,21 @@ impl DrivenWorld {
     }
 
     /// Returns whether the faults, including the link rules, come from a seeded plan.
-    #[must_use]
-    pub fn follows_plan(&self) -> bool {
+    pub(crate) fn follows_plan(&self) -> bool {
         self.world.driver.as_ref().is_some_and(Driver::follows_plan)
     }
 
     /// Returns whether a seeded run has finished, after which no more events occur.
-    #[must_use]
-    pub const fn is_over(&self) -> bool {
+    pub(crate) const fn is_over(&self) -> bool {
         self.world.ctx.is_over()
     }
 
     /// Returns the current link rules.
-    #[must_use]
-    pub const fn links(&self) -> &Rules {
+    pub(crate) const fn links(&self) -> &Rules {
         self.world.network.rules()
     }
 
-    #[must_use]
-    pub fn is_paused(&self, node: NodeId) -> bool {
+    pub(crate) fn is_paused(&self, node: NodeId) -> bool {
         self.world.hosts[host_index(node)].is_paused()
     }
 
@@ -160,8 +155,7 @@ impl DrivenWorld {
     }
 
     /// Returns the time of the next scheduled event, in virtual microseconds.
-    #[must_use]
-    pub fn next_us(&self) -> Option<u64> {
+    pub(crate) fn next_us(&self) -> Option<u64> {
         self.world.ctx.queue.next_us().filter(|_| self.violation.is_none() && !self.world.ctx.is_over())
     }
 
@@ -186,33 +180,30 @@ impl DrivenWorld {
         self.world.driver.as_mut().map(Driver::take_events).unwrap_or_default()
     }
 
-    #[must_use]
-    pub fn received(&self, from: NodeId, to: NodeId) -> Received {
+    pub(crate) fn received(&self, from: NodeId, to: NodeId) -> Received {
         self.world.network.tap().received(from, to)
     }
 
     /// Returns a node's recently sent messages: the newest of each kind on each link.
-    #[must_use]
-    pub fn sent(&self, node: NodeId) -> Vec<SentMessage> {
+    pub(crate) fn sent(&self, node: NodeId) -> Vec<SentMessage> {
         self.world.network.tap().sent(node, self.world.ctx.now_us())
     }
 
     /// Returns the number of corrupted messages that reached a node.
-    #[must_use]
-    pub fn damaged(&self, node: NodeId) -> u64 {
+    pub(crate) fn damaged(&self, node: NodeId) -> u64 {
         self.world.network.tap().damaged(node)
     }
 
     /// Returns how many messages link rules dropped since the last call, by sender, receiver and
     /// kind.
-    pub fn take_dropped(&mut self) -> BTreeMap<(NodeId, NodeId, MessageKind), u64> {
+    pub(crate) fn take_dropped(&mut self) -> BTreeMap<(NodeId, NodeId, MessageKind), u64> {
         self.world.network.tap_mut().take_dropped()
     }
 
     /// Builds a request by calling `input` with a new ticket (request id), and sends it to a node.
     /// Returns the ticket, or `None` if the node is not running or a violation has stopped the
     /// cluster.
-    pub fn request(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
+    pub(crate) fn request(&mut self, node: NodeId, input: impl FnOnce(Ticket) -> NodeInput) -> Option<Ticket> {
         let host = host_index(node);
         if self.violation.is_some() || !self.world.hosts[host].is_up() {
             return None;
@@ -223,7 +214,8 @@ impl DrivenWorld {
         | NodeInput::InSession { request: SessionRequest::Submit { command, .. }, .. } = &input
             && let Err(why) = KvCommand::decode(command)
         {
-            // Reject the command here, because the safety checker could not model it.
+            // Reject an invalid command before it reaches the node, because the safety checker can
+            // only model valid commands.
             let why = format!("it is not a valid command for the simulated state machine: {why}").into();
             self.world.notify_driver(host, HostEventKind::Answered(ticket, ClientOutcome::NotApplied { reason: why }));
             return Some(ticket);
@@ -238,17 +230,17 @@ impl DrivenWorld {
     }
 
     /// Starts a stopped node after a short startup delay.
-    pub fn start(&mut self, node: NodeId) {
+    pub(crate) fn start(&mut self, node: NodeId) {
         self.world.hosts[host_index(node)].start_later(&mut self.world.ctx, START_US);
     }
 
     /// Crashes a node as if its process were killed.
-    pub fn crash(&mut self, node: NodeId) {
+    pub(crate) fn crash(&mut self, node: NodeId) {
         self.change(|world| world.crash(host_index(node), false, None));
     }
 
     /// Pauses or resumes a node. Inputs are queued while the node is paused.
-    pub fn set_paused(&mut self, node: NodeId, paused: bool) {
+    pub(crate) fn set_paused(&mut self, node: NodeId, paused: bool) {
         let host = host_index(node);
         if paused {
             self.world.hosts[host].set_paused(true);
@@ -258,18 +250,17 @@ impl DrivenWorld {
     }
 
     /// Replaces all link rules.
-    pub fn set_links(&mut self, rules: Rules) {
+    pub(crate) fn set_links(&mut self, rules: Rules) {
         self.world.network.set_rules(rules);
     }
 
-    /// Returns link rules without any faults.
-    #[must_use]
-    pub fn clean_links(&self) -> Rules {
+    /// Returns the link rules of a fault-free network.
+    pub(crate) fn clean_links(&self) -> Rules {
         self.world.network.clean_rules()
     }
 
     /// Sets the faults of a node's disk. Their latencies add to the disk's normal latency.
-    pub fn set_disk(&mut self, node: NodeId, faults: DiskRules) {
+    pub(crate) fn set_disk(&mut self, node: NodeId, faults: DiskRules) {
         let normal = &self.world.ctx.plan.disk;
         let rules = DiskRules {
             latency_us: normal.latency_us + faults.latency_us,
@@ -283,14 +274,14 @@ impl DrivenWorld {
     }
 
     /// Sets the length of a node's tick, in thousandths of the normal length.
-    pub fn set_clock(&mut self, node: NodeId, permille: u64) {
+    pub(crate) fn set_clock(&mut self, node: NodeId, permille: u64) {
         let now_us = self.world.ctx.now_us();
         self.world.hosts[host_index(node)].clock.set_tick_length(permille, now_us);
     }
 
     /// Corrupts a byte in the log or snapshot of a stopped node, and returns a description of the
     /// location.
-    pub fn flip_byte(&mut self, node: NodeId, in_snapshot: bool) -> Result<String, String> {
+    pub(crate) fn flip_byte(&mut self, node: NodeId, in_snapshot: bool) -> Result<String, String> {
         let host = host_index(node);
         if !self.world.hosts.may_damage(&self.world.ctx, host) {
             return Err("the cluster cannot tolerate another damaged disk".to_owned());
@@ -308,7 +299,7 @@ impl DrivenWorld {
     }
 
     /// Returns a node's status and metrics, or `None` if it is not running.
-    pub fn report(&mut self, node: NodeId) -> Option<DrivenReport> {
+    pub(crate) fn report(&mut self, node: NodeId) -> Option<DrivenReport> {
         let now_us = self.world.ctx.now_us();
         self.world.hosts[host_index(node)].driven_report(now_us)
     }
@@ -317,52 +308,52 @@ impl DrivenWorld {
 // Control over individual messages and protocol steps.
 impl DrivenWorld {
     /// Holds back the next message that matches `pattern`, until `release` delivers the message.
-    pub fn hold_next(&mut self, pattern: MessagePattern) {
+    pub(crate) fn hold_next(&mut self, pattern: MessagePattern) {
         self.world.network.tap_mut().hold_next(pattern);
     }
 
     /// Delivers the oldest held message `copies` times. Returns `None` if no message is held.
-    pub fn release(&mut self, copies: usize) -> Option<MessageLabel> {
+    pub(crate) fn release(&mut self, copies: usize) -> Option<MessageLabel> {
         let envelope = self.world.network.tap_mut().take_oldest_held()?;
         let label = MessageLabel::new(&envelope);
         let receiver_incarnation = self.world.hosts[host_index(envelope.to)].incarnation();
         for envelope in std::iter::repeat_n(envelope, copies) {
-            // Deliver a microsecond later, because the simulation may be paused at the current
-            // time.
+            // Schedule the delivery a microsecond ahead. If the simulation is paused, the message
+            // then arrives only when time advances again.
             self.world.ctx.schedule(1, SimEvent::Deliver { envelope, receiver_incarnation });
         }
         Some(label)
     }
 
     /// Returns the messages that were held since the last call.
-    pub fn take_newly_held(&mut self) -> Vec<MessageLabel> {
+    pub(crate) fn take_newly_held(&mut self) -> Vec<MessageLabel> {
         self.world.network.tap_mut().take_newly_held()
     }
 
     /// Starts watching for a message that matches `pattern`, or stops watching if it is `None`.
-    pub fn watch_for(&mut self, pattern: Option<MessagePattern>) {
+    pub(crate) fn watch_for(&mut self, pattern: Option<MessagePattern>) {
         self.world.network.tap_mut().watch_for(pattern);
     }
 
     /// Returns whether a matching message was sent since the last call to `watch_for`.
-    pub fn was_seen(&mut self) -> bool {
+    pub(crate) fn was_seen(&mut self) -> bool {
         self.world.network.tap_mut().was_seen()
     }
 
     /// Returns the messages that were delivered since the last call. The first call starts
     /// recording.
-    pub fn take_arrived(&mut self) -> Vec<MessageLabel> {
+    pub(crate) fn take_arrived(&mut self) -> Vec<MessageLabel> {
         self.world.network.tap_mut().take_arrived()
     }
 
     /// Stops recording delivered messages.
-    pub fn ignore_arrivals(&mut self) {
+    pub(crate) fn ignore_arrivals(&mut self) {
         self.world.network.tap_mut().ignore_arrivals();
     }
 
     /// Schedules a node to crash after `outputs` more outputs, such as writes, messages and
     /// answers. Returns false if the node is not running.
-    pub fn crash_after(&mut self, node: NodeId, outputs: u64) -> bool {
+    pub(crate) fn crash_after(&mut self, node: NodeId, outputs: u64) -> bool {
         let host = &mut self.world.hosts[host_index(node)];
         host.set_planned_crash(host.is_up().then_some(PlannedCrash {
             outputs_left: outputs,
@@ -373,15 +364,14 @@ impl DrivenWorld {
     }
 
     /// Returns a node's role, term and commit index, or `None` if it is not running.
-    #[must_use]
-    pub fn progress(&self, node: NodeId) -> Option<NodeProgress> {
+    pub(crate) fn progress(&self, node: NodeId) -> Option<NodeProgress> {
         let host = self.world.hosts.get(host_index(node))?;
         Some(NodeProgress { role: host.role()?, term: host.term()?, commit: host.commit()? })
     }
 
     /// Advances a node's clock until its election timeout fires. Returns the reason as an error if
     /// the node cannot campaign.
-    pub fn campaign(&mut self, node: NodeId) -> Result<(), &'static str> {
+    pub(crate) fn campaign(&mut self, node: NodeId) -> Result<(), &'static str> {
         let host = host_index(node);
         match self.progress(node).map(|progress| progress.role) {
             None => return Err("is not running"),

@@ -1,9 +1,12 @@
 //! Restarts one node on an older copy of its data directory, or on an empty one.
 //!
-//! This happens in one of six eligible seeds: those with node faults, more than two nodes and no
-//! membership changes. The copy is taken while the node is down. Its peers have since seen a newer
-//! start of the node, so their handshakes refuse it permanently, and none of its votes or
-//! acknowledgements may count. The handshake uses the real transport's rules (`PeerStoreRecord`).
+//! A run is eligible if it has node faults, more than two nodes and no membership changes. One in
+//! six eligible runs has this fault.
+//!
+//! The copy is taken while the node is down. The node then restarts, and its peers record that
+//! start. When the node later runs on the copy, the peers' handshakes detect the rollback and
+//! refuse the node permanently. None of its votes or acknowledgements may count. The handshake uses
+//! the real transport's rules (`PeerStoreRecord`).
 //!
 //! The directory is replaced only when every other node has seen the newest start and a majority
 //! remains without the node. Nothing can protect a peer that never saw the newest start (see
@@ -60,8 +63,8 @@ impl DirReplacement {
         }
     }
 
-    /// Returns the crash that must precede `replace`, or schedules a retry if replacing the
-    /// directory is not yet safe.
+    /// Returns an action that crashes the node, which must happen before `replace` is called. If
+    /// replacing the directory is not yet safe, schedules a retry instead.
     pub(in crate::sim) fn crash_victim(
         &self,
         ctx: &mut Context<'_>,

@@ -20,7 +20,7 @@ use crate::raft::rng::Rng;
 use crate::raft::{EventKind, MessageKind, NodeId, Ticks};
 use crate::transport::faults::LinkRule;
 
-/// The node that a fault hits, chosen when the fault happens.
+/// Selects the node that a fault hits. The node is determined when the fault happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victim {
     /// The leader of the highest term.
@@ -29,8 +29,8 @@ pub enum Victim {
     Follower(u64),
     /// The n-th node, counting from 0 and wrapping around.
     Node(u64),
-    /// The node involved in the protocol event that the fault waited for. If the fault waited for
-    /// no event, this is the leader.
+    /// The node involved in the protocol event that triggered the fault. If the fault has no
+    /// trigger, this is the leader.
     Involved,
 }
 
@@ -38,7 +38,7 @@ pub enum Victim {
 /// quorum calculation could mistake for a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Companions {
-    /// Every non-voter, and one voter fewer than a majority.
+    /// All non-voters, plus as many voters as possible without forming a majority.
     Learners,
     /// The outgoing voters of the membership change in progress.
     OldVoters,
@@ -55,7 +55,7 @@ pub enum DiskFault {
     StallOnce {
         stall_us: u64,
     },
-    /// No request completes until the disk is healed.
+    /// No disk operation completes until the disk is healed.
     Stall,
     /// The next sync fails.
     FailSync,
@@ -94,14 +94,14 @@ pub enum NodeFault {
         outward: bool,
     },
     /// Crashes the node, either immediately or after it has produced `after_outputs` more outputs.
-    /// If `power` is set, unsynced writes may be lost.
+    /// If `power` is set, the crash is a power failure, so unsynced writes may be lost.
     Crash {
         power: bool,
         after_outputs: Option<u64>,
     },
     Pause,
-    /// Pauses the node and cuts its links. The links heal only `isolated_us` after the node
-    /// resumes, so the node first runs on outdated information.
+    /// Pauses the node and cuts its links. After the node resumes, its links stay cut for another
+    /// `isolated_us`. During that time it acts on outdated information.
     Sleep {
         isolated_us: u64,
     },
@@ -133,7 +133,8 @@ pub enum FaultKind {
     Partition {
         sides: u64,
     },
-    /// Cuts the leader and `others` more nodes off from the rest, which may elect a new leader.
+    /// Cuts off the leader, together with `others` additional nodes. The rest of the cluster may
+    /// elect a new leader.
     IsolateLeader {
         others: u64,
     },
@@ -288,9 +289,9 @@ impl fmt::Display for PlannedFault {
 
 /// An event that a fault can wait for. The variant names appear in traces.
 ///
-/// An election, a leadership transfer or a snapshot installation takes milliseconds, so a fault at
-/// a random time rarely hits one, and almost never two. A fault with a trigger starts waiting at
-/// its planned time, and is injected just after the next matching event.
+/// An election, a leadership transfer or a snapshot installation takes only milliseconds. A fault
+/// at a random time rarely happens during one of these. A fault with a trigger instead starts
+/// waiting at its planned time, and is injected just after the next matching event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
     Start,
@@ -309,8 +310,8 @@ pub enum Trigger {
 }
 
 impl Trigger {
-    /// The events that a fault may be chosen to wait for. Events of the longest and most complex
-    /// protocol phases are listed twice, to make them more likely.
+    /// The triggers that `draw` chooses from. Those in the longest and most complex protocol phases
+    /// are listed twice, to make them more likely.
     const DRAWN: [Self; 16] = [
         Self::Start,
         Self::Campaign,
@@ -334,8 +335,8 @@ impl Trigger {
         Self::DRAWN[rng.below(Self::DRAWN.len() as u64) as usize]
     }
 
-    /// Returns the `Trigger` variant that matches an event of `node`, and the node most affected by
-    /// the event.
+    /// Converts an event reported by `node` to its `Trigger`, if it has one. Also returns the node
+    /// that the event affects most.
     const fn from_event(node: NodeId, event: &EventKind) -> Option<(Self, NodeId)> {
         Some(match *event {
             EventKind::Started { .. } => (Self::Start, node),

@@ -1,7 +1,7 @@
 //! Injects the planned faults, and ends each one when its duration has elapsed.
 //!
-//! Unless the plan exceeds the fault model, a majority of the disks is undamaged at all times, so
-//! an intact copy of every committed entry remains.
+//! A majority of the disks stays undamaged at all times, so an intact copy of every committed entry
+//! remains. The exception is a plan with `beyond_model` set.
 
 use super::operator::{change_members, readdress};
 use super::{Companions, FaultKind, NodeFault, PlannedFault, Trigger, Victim};
@@ -29,8 +29,8 @@ pub(in crate::sim) enum Heal {
 pub(in crate::sim) struct Nemesis {
     /// The faults that are waiting for a protocol event, as indexes into the plan's fault list.
     waiting: Vec<usize>,
-    /// The number of calls to `cancel_heals`. A scheduled heal is ignored if this has since
-    /// changed.
+    /// The number of calls to `cancel_heals`. A heal is ignored if this number has changed since
+    /// the heal was scheduled.
     generation: u64,
     injected: u64,
 }
@@ -52,8 +52,8 @@ impl Nemesis {
         self.waiting.clear();
     }
 
-    /// Returns the plan's fault at `fault_index` if it is to be injected now. A fault that waits
-    /// for a protocol event is registered for that event instead.
+    /// Returns the planned fault at `fault_index` if it should be injected now. If the fault must
+    /// wait for a protocol event, adds it to `waiting` instead.
     pub(in crate::sim) fn activate(
         &mut self,
         ctx: &mut Context<'_>,
@@ -248,8 +248,8 @@ impl Nemesis {
         self.add_rule(ctx, network, links, LinkRule::Cut { kind: None }, for_us);
     }
 
-    /// Partitions the leader and a minority from the other nodes. `companions` selects the minority
-    /// by membership role.
+    /// Cuts the leader and a few other nodes off from the majority. In a joint configuration,
+    /// `companions` selects whether old or new voters stay with the leader.
     fn strand(&self, ctx: &mut Context<'_>, hosts: &Hosts, network: &mut Network, companions: Companions, for_us: u64) {
         let Some(leader) = hosts.leader() else { return };
         let Some(members) = hosts[leader].members().cloned() else { return };

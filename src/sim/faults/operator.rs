@@ -1,8 +1,8 @@
 //! A simulated operator who adds, promotes, demotes, removes and replaces members during the fault
-//! phase (paper §6). The operator also upgrades nodes that started with an older version.
+//! phase (paper §6). The operator also upgrades nodes that started with an older program version.
 //!
-//! Unless the plan exceeds the fault model, every configuration that may take effect has a majority
-//! of undamaged disks.
+//! In every configuration that may take effect, a majority of the voters has undamaged disks. The
+//! exception is a plan with `beyond_model` set.
 
 use crate::node::NodeInput;
 use crate::raft::rng::Rng;
@@ -43,7 +43,8 @@ pub(in crate::sim) fn request_from_stranded_leader(
     Some(hosts[host].request(|ticket| NodeInput::Transfer { ticket, to }))
 }
 
-/// Asks the leader to set the address of its n-th member, to the correct or to a wrong address.
+/// Asks the leader to update the address of the member at position `member`. The new address is
+/// wrong unless `is_correct` is set.
 pub(super) fn readdress(hosts: &mut Hosts, network: &Network, member: u64, is_correct: bool) -> Option<Action> {
     let leader = hosts.leader()?;
     let members = hosts[leader].members().map(Configuration::members).unwrap_or_default();
@@ -70,7 +71,7 @@ fn request_change(
     }
     let decided_on = match rng.below(8) {
         0..=3 => None,
-        // The operator based the request on an outdated configuration.
+        // Simulate a request that is based on an outdated configuration.
         4 => Some(Index(rng.below(current.index().0 + 1))),
         _ => Some(current.index()),
     };
@@ -107,7 +108,7 @@ fn draw_changes(
     changes
 }
 
-/// Schedules the upgrade of each older node at a random time.
+/// Schedules an upgrade at a random time for each node that runs an older program version.
 pub(in crate::sim) fn schedule_upgrades(ctx: &mut Context<'_>, hosts: &Hosts) {
     let older = (0..hosts.len()).filter(|host| hosts[*host].options.reads < VERSION);
     for host in older {
@@ -116,7 +117,7 @@ pub(in crate::sim) fn schedule_upgrades(ctx: &mut Context<'_>, hosts: &Hosts) {
     }
 }
 
-/// Stops a node without losing writes, and restarts it with the newest version.
+/// Stops a node without losing writes, and restarts it with the newest program version.
 pub(in crate::sim) fn upgrade(ctx: &mut Context<'_>, hosts: &mut Hosts, host: usize) -> Option<Action> {
     if ctx.observer.suspends_restarts {
         ctx.schedule(1_000_000, SimEvent::Upgrade { host });

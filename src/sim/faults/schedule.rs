@@ -1,9 +1,11 @@
 //! Draws the faults of a run.
 //!
-//! This is swarm testing: each seed disables each class of faults with probability one half, and
-//! draws the rates of the others from several orders of magnitude. One seed in ten has no faults
-//! and one in ten has a single class, because some bugs appear only when a fault is absent. A
-//! quarter of the classes wait for a protocol event to trigger them.
+//! This is swarm testing: some bugs appear only when a certain fault is absent, so each run has
+//! only some classes of faults. A class is typically enabled with probability one half, and its
+//! rate varies over several orders of magnitude. One run in ten has no faults, and one in ten has a
+//! single class.
+//!
+//! In a quarter of the classes, each fault waits for a protocol event to trigger it.
 
 use super::{Companions, Damage, DiskFault, FaultKind, NodeFault, PlannedFault, Trigger, Victim};
 use crate::raft::MessageKind;
@@ -11,8 +13,9 @@ use crate::raft::rng::Rng;
 use crate::sim::plan::{MS, Profile, SECOND, log_uniform};
 use crate::transport::faults::LinkRule;
 
-/// A group of similar faults that a seed enables or disables together. A variant's position selects
-/// its random stream, so reordering the variants changes every run.
+/// A group of similar faults that a run enables or disables together. Each class has its own random
+/// stream, selected by its position in this enum. Reordering the variants therefore changes every
+/// run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     Partition,
@@ -116,8 +119,8 @@ pub(in crate::sim) fn draw_faults(
     beyond_model: bool,
 ) -> Vec<PlannedFault> {
     let allowed = Class::allowed_in(profile);
-    // Draw for every class, even one that the profile excludes, so that a class has the same faults
-    // in every profile.
+    // Draw random numbers for every fault class, even one that the profile excludes. This way, a
+    // seed gives a class the same faults in every profile.
     let swarm = rng.below(10);
     let single = rng.below(Class::ALL.len() as u64) as usize;
     let mut faults = Vec::new();
@@ -132,13 +135,14 @@ pub(in crate::sim) fn draw_faults(
         // Faults that stop the whole cluster, or make a disk fail or lose data, are rarer.
         let rarity = if matches!(class, Class::CrashAll | Class::FailingDisk | Class::DiskDamage) { 3 } else { 1 };
         let interval_us = rarity * log_uniform(&mut stream, 150 * MS, 8 * SECOND);
-        // A short outage lets a node restart before messages to its previous incarnation arrive.
+        // Sometimes keep the outage so short that messages sent before the crash arrive after the
+        // restart.
         let quick = (matches!(class, Class::Crash | Class::CrashAll | Class::DiskDamage) && stream.chance(1, 3))
             || (class == Class::Reconfigure && stream.chance(2, 3));
         let duration_us =
             if quick { log_uniform(&mut stream, MS, 50 * MS) } else { log_uniform(&mut stream, 20 * MS, 2 * SECOND) };
-        // A partitioned leader needs time to receive a request, and the other nodes need time to
-        // elect a successor.
+        // Make `Strand` faults, which cut off the leader, longer and less frequent. The leader
+        // needs time to receive a request, and the other nodes need time to elect a successor.
         let (interval_us, duration_us) = if class == Class::Strand {
             (interval_us + 2 * SECOND, duration_us + SECOND / 2)
         } else {
@@ -186,8 +190,9 @@ fn sort_and_number(faults: &mut [PlannedFault]) {
     }
 }
 
-/// In one seed of six, damages one node's disk and hits that node with more rare faults while it
-/// recovers. Independently drawn faults almost never coincide on one node.
+/// In one of six runs, damages a node's disk and injects further faults on that node while it
+/// recovers. These faults are rare, so they would almost never hit the same node if drawn
+/// independently.
 pub(in crate::sim) fn add_burst(
     faults: &mut Vec<PlannedFault>,
     rng: &mut Rng,
@@ -195,8 +200,8 @@ pub(in crate::sim) fn add_burst(
     nodes: u64,
     faults_us: u64,
 ) {
-    /// The classes of follow-up faults: crashes, slow, stalled and failing disks, more disk damage,
-    /// and corrupted snapshots.
+    /// The classes of faults that may follow the initial disk damage. A class that is listed twice
+    /// is twice as likely.
     const FOLLOW_UPS: [Class; 8] = [
         Class::Crash,
         Class::Crash,
@@ -223,9 +228,11 @@ pub(in crate::sim) fn add_burst(
     sort_and_number(faults);
 }
 
-/// Sometimes pairs a fault with a cut of the victim's links a moment later, so that messages in
-/// flight still arrive but later ones do not. A paused node then resumes with only stale replies,
-/// and a leader that transferred leadership never learns the result.
+/// Sometimes adds a second fault that cuts the victim's links a moment after the first. Messages
+/// already in flight still arrive, but new ones do not.
+///
+/// If the victim was paused, it resumes with only stale replies. If it transferred leadership, it
+/// never learns the result.
 fn with_late_cut(rng: &mut Rng, kind: FaultKind) -> (FaultKind, Option<(u64, FaultKind)>) {
     let (kind, victim) = match kind {
         FaultKind::Node { victim, fault: NodeFault::Sleep { .. } } if rng.chance(1, 2) => {

@@ -35,15 +35,17 @@ impl HealedNodes {
         self.indexes.iter().copied().filter(|host| Some(*host) != self.stalled)
     }
 
-    /// Returns the healed hosts that are current members, and so must make progress. This excludes
-    /// a node that cannot start because its damaged log makes it look like the only voter.
+    /// Returns the healed hosts that are current members, and so must make progress.
+    ///
+    /// Nodes that are permanently down are excluded. For example, a node refuses to start if its
+    /// damaged log makes it look like the only voter.
     pub(super) fn working_members(&self, ctx: &Context<'_>, hosts: &Hosts) -> Vec<usize> {
         let current = ctx.checker.members();
         let works = |host: &usize| current.is_member(node_id(*host)) && !hosts[*host].is_permanently_down();
         self.members().filter(works).collect()
     }
 
-    /// Returns the healed hosts that must make progress and are voters.
+    /// Returns the hosts in `working_members` that are voters.
     pub(super) fn working_voters(&self, ctx: &Context<'_>, hosts: &Hosts) -> Vec<usize> {
         let current = ctx.checker.members();
         self.working_members(ctx, hosts).into_iter().filter(|host| current.is_voter(node_id(*host))).collect()
@@ -124,8 +126,8 @@ impl HealedNodes {
         Some(format!("{} probes answered; {}", clients.probes_answered(), lines.join("; ")))
     }
 
-    /// Returns whether a removed node is still running even though it knows a healthy voter that
-    /// could report the removal.
+    /// Returns whether this node was removed but is still running, although it can learn of its
+    /// removal. It can if a voter in its configuration is among the working members.
     fn must_learn_of_removal(&self, ctx: &Context<'_>, hosts: &Hosts, host: usize) -> bool {
         let id = node_id(host);
         let Some(known) = hosts[host].members().filter(|_| ctx.checker.members().has_removed(id)) else { return false };

@@ -23,11 +23,12 @@ use crate::storage::memory::MemoryDisk;
 /// The time limit for one step of an operation, in virtual microseconds.
 const STEP_TIMEOUT_US: u64 = 20_000_000;
 
-/// A node with a shorter client timeout than this may answer "unknown" during a transfer.
+/// The shortest client timeout that outlasts a leadership transfer. With a shorter one, a node may
+/// answer that a request's outcome is unknown.
 const MIN_CLIENT_TIMEOUT_TICKS: u64 = 100;
 
-/// One step of a maintenance operation, such as replacing a member. Its `Debug` output appears in
-/// traces.
+/// One step of a maintenance operation. An operation such as replacing a member takes several
+/// steps. A step's `Debug` output appears in traces.
 #[derive(Clone, Debug)]
 enum Step {
     /// Waits until all members agree and have applied everything.
@@ -37,7 +38,7 @@ enum Step {
     Transfer(NodeId),
     /// Requests a membership change, and waits until it is complete.
     Change(MemberChange),
-    /// Requests a promotion that cannot succeed, and does not wait for it.
+    /// Requests a learner promotion that cannot succeed, and does not wait for the answer.
     Attempt(NodeId),
     /// Waits until the leader should have abandoned a promotion that makes no progress.
     Outwait,
@@ -45,8 +46,8 @@ enum Step {
     HealDisk(usize),
     /// Copies the disk of a running follower, like a volume snapshot.
     CopyDisk(usize),
-    /// Restarts the follower from the copied disk. The disk is slow, so that heartbeats arrive
-    /// while the follower catches up.
+    /// Restarts the follower from the copy made by `CopyDisk`. Also slows down the disk, so that
+    /// heartbeats arrive while the follower catches up.
     RestoreDisk(usize),
 }
 
@@ -57,16 +58,19 @@ pub(super) struct Maintenance {
     steps: Vec<Step>,
     /// The step in progress, with its start time and the highest committed index at that time.
     current: Option<(Step, u64, Index)>,
-    /// The host and ticket of the operator's request that must succeed.
+    /// The host and ticket (request id) of the operator's pending request. The request must
+    /// succeed.
     request: Option<(usize, Ticket)>,
     /// The number of client operations started before this maintenance operation. Those client
     /// operations are still allowed to time out.
     invoked_before: u64,
     copy: Option<MemoryDisk>,
-    /// Whether the last transfer was refused because its target lacked entries. This is legitimate,
-    /// because one entry can be larger than a small replication window.
+    /// Whether the last leadership transfer was refused because its target lacked entries. This is
+    /// legitimate. A single entry can exceed a small replication window, so even a healthy target
+    /// can count as behind.
     was_transfer_target_behind: bool,
-    /// How many more maintenance operations may start, or `None` before the first one.
+    /// How many more maintenance operations may start. This is `None` until the first operation is
+    /// planned.
     remaining: Option<u64>,
 }
 

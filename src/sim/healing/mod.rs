@@ -33,8 +33,8 @@ use crate::transport::faults::{LinkRule, Links};
 /// The time within which the healed nodes must make progress again, in virtual microseconds.
 const RECOVERY_TIMEOUT_US: u64 = 20_000_000;
 
-/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
-/// trips.
+/// The extra recovery time for runs with slow disks or links, in steps. A step is one disk write
+/// plus one round trip.
 const SLACK_STEPS: u64 = 100;
 
 /// The interval between two progress checks, in virtual microseconds.
@@ -52,15 +52,15 @@ pub(super) struct Healing {
     healed: HealedNodes,
     /// The time from which recovery is measured. Each maintenance operation resets it.
     begun_us: u64,
-    /// The time by which all messages and faults from before healing have taken effect. Until then,
-    /// they may still raise the term.
+    /// The time by which all messages and faults from the fault phase have taken effect. Until
+    /// then, they may still cause an election.
     quiet_from_us: u64,
     /// Whether progress is required, which is the case if enough disks are undamaged.
     requires_progress: bool,
     /// The time at which the healed nodes became stable, with their term and configuration index.
     stable: Option<(u64, Term, Index)>,
-    /// The last time at which the healed nodes were working but an old message or fault could still
-    /// raise their term.
+    /// The last time at which the healed nodes were working, but could not yet count as stable.
+    /// They aren't stable while an old message or fault may still cause an election.
     worked_us: u64,
     next_probe_us: u64,
     /// The final partition or corruption test that is running on the recovered cluster, if any.
@@ -94,7 +94,8 @@ impl Healing {
         ctx.enter(Phase::Healing);
         network.message_faults().end();
         self.begun_us = ctx.now_us();
-        // The last delayed message may raise a term only after a slow disk write and a reply.
+        // Allow extra time after the last delayed message arrives. It can take a slow disk write
+        // and a reply before that message raises a node's term.
         self.quiet_from_us = ctx.queue.last_disruption_us() + ctx.plan.baseline.slack_us(2);
         let count = hosts.len();
         let majority = count / 2 + 1;
@@ -105,8 +106,8 @@ impl Healing {
         let names: Vec<String> = healed.iter().map(|host| node_id(*host).to_string()).collect();
         ctx.log(|| format!("healed: {}", names.join(" ")));
         let mut rules = network.baseline_rules();
-        // Only PreVote and CheckQuorum together keep a node that can send but not receive from
-        // disrupting the healed nodes.
+        // A node that can send but not receive disrupts the healed nodes, unless both PreVote and
+        // CheckQuorum are enabled. Leave such one-way links only if they are.
         let protected = ctx.plan.options.pre_vote && ctx.plan.options.check_quorum;
         // The unhealed nodes may stay connected to each other, but are too few to elect a leader.
         let together = self.rng.chance(1, 2);
@@ -216,7 +217,9 @@ impl Healing {
         match (self.healed.why_not_recovered(ctx, hosts, clients), self.stable) {
             (_, Some((_, term, members))) if self.healed.highest_term(ctx, hosts) != term => {
                 let current = self.healed.highest_term(ctx, hosts);
-                // A membership change that began before healing may legitimately remove the leader.
+                // A rising term is a violation only if the network is lossless and the membership
+                // is unchanged. A membership change that began before healing may legitimately
+                // remove the leader.
                 if ctx.plan.baseline.is_lossless() && ctx.checker.members().index() == members {
                     violation(Property::Liveness, || {
                         format!("term {term} rises to {current} although nothing is wrong")
@@ -247,8 +250,8 @@ impl Healing {
                     }
                 }
             }
-            // A membership change from before healing needs an unhealed node, so progress is
-            // impossible.
+            // A membership change that began before healing can't complete without an unhealed
+            // node, so don't require progress.
             (Some(_), None) if waited_us >= timeout_us && self.healed.needs_unhealed_node(hosts) => {
                 self.requires_progress = false;
             }
@@ -267,11 +270,13 @@ impl Healing {
         Ok(actions)
     }
 
-    /// Returns whether nothing from before healing can still raise the term: all old messages have
-    /// arrived, and the node with the stalled disk has no higher term.
+    /// Returns true once the ended faults can no longer raise the term. All messages sent before
+    /// healing must have arrived. If a node's disk is still stalled, its term must not exceed the
+    /// healed nodes' highest term.
     fn is_quiet(&self, ctx: &Context<'_>, hosts: &Hosts) -> bool {
         let term = |host: usize| hosts[host].node().map(|node| node.status().hard_state.current_term);
-        // The target of a leadership transfer requests votes only once its own vote is synced.
+        // A candidate requests votes only once its own vote is synced. The target of a leadership
+        // transfer may therefore have a higher term that no other node has seen yet.
         let highest = self.healed.highest_term(ctx, hosts);
         let campaigns = |host: &Host| {
             let status = host.node().map(Node::status);
@@ -287,7 +292,8 @@ impl Healing {
     fn check_again(&mut self, ctx: &Context<'_>, clients: &Clients<'_>) -> Vec<Action> {
         let mut actions = vec![next_check()];
         let enough = clients.probes_answered() >= PROBES;
-        // Space out the later probe writes, so that the nodes can converge between them.
+        // Once `PROBES` probe writes have been acknowledged, send further ones less often. This
+        // lets the nodes converge between writes.
         if !enough || (self.stable.is_none() && ctx.now_us() >= self.next_probe_us) {
             self.next_probe_us = ctx.now_us() + STABLE_US + ctx.plan.baseline.slack_us(4);
             actions.push(Action::Probe);

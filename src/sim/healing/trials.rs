@@ -63,12 +63,14 @@ impl Trial {
         let majority = ctx.checker.members().majority();
         let leader = hosts.leader().filter(|leader| members.contains(leader))?;
         let term = hosts[leader].leader_term()?;
-        // During a membership change, the majority may need other nodes.
+        // Skip the trial during a membership change, because the leader's majority may then depend
+        // on nodes outside `members`.
         let leader_config = hosts[leader].node().map(|node| node.status().configuration);
         if leader_config.is_none_or(|leader_config| leader_config.index() != ctx.checker.members().index()) {
             return None;
         }
-        // An earlier candidate with a slow disk may still legitimately depose the leader.
+        // Skip the trial if a node has a higher term than the leader. It may be a candidate whose
+        // slow disk has delayed its vote requests, and it may legitimately depose the leader.
         if hosts.iter().any(|host| host.term() > Some(term)) {
             return None;
         }
@@ -84,8 +86,8 @@ impl Trial {
         let mut rules = network.rules().clone();
         for (position, outsider) in outsiders.iter().enumerate() {
             let outsider = node_id(*outsider);
-            // The disconnected voters stay connected to one follower, unless they are to receive no
-            // messages at all.
+            // If `deaf` is set, the outsiders receive no messages at all. Otherwise, they keep
+            // their links to one follower on the leader's side.
             let cut = others.iter().skip(usize::from(!deaf)).chain([&leader]).map(|host| node_id(*host));
             for other in cut {
                 rules.set(Links::One { from: other, to: outsider }, LinkRule::Cut { kind: None });
@@ -122,7 +124,8 @@ impl Trial {
         if members.len() < 2 || !rng.chance(1, 4) {
             return None;
         }
-        // If the node may become the only voter, no other node could repair it.
+        // Skip the trial if the cluster may shrink to one voter. If that voter were corrupted, no
+        // other node could repair it.
         if ctx.checker.possible_members().any(|configuration| configuration.voters().len() < 2) {
             return None;
         }
@@ -143,8 +146,8 @@ impl Trial {
         // If messages can be lost, allow extra time for elections.
         let until_us =
             deadline_us(ctx, hosts) + if ctx.plan.baseline.is_lossless() { 0 } else { recovery_timeout_us(ctx) };
-        // A corrupted leader may spread its state through snapshots, so a majority may end up with
-        // the corrupted state.
+        // The other nodes can outvote the corrupted node only if it doesn't lead. A corrupted
+        // leader may spread its state to a majority through snapshots.
         let is_outvoted = hosts.leader() != Some(host) && ctx.plan.baseline.is_lossless();
         // A node with a damaged log does not vote, so the others must be able to elect a leader
         // without it.
@@ -197,7 +200,8 @@ impl Trial {
         }
     }
 
-    /// Checks a node's event after one node was deliberately corrupted in memory.
+    /// Checks an event reported by `host`. Does nothing unless this trial has corrupted a node's
+    /// memory.
     pub(super) fn check_event(
         &mut self,
         ctx: &mut Context<'_>,
@@ -217,7 +221,7 @@ impl Trial {
             EventKind::Violated { .. } => ctx.corruption_detected(),
             // The corrupted node has repaired its log, or has replaced its state with a snapshot.
             EventKind::QuarantineLeft | EventKind::SnapshotInstalled { .. } if host == damaged => {
-                ctx.corruption_detected()
+                ctx.corruption_detected();
             }
             EventKind::Quarantined | EventKind::StateDisputed { .. } if second == SecondFault::Pending => {
                 let until_us = until_us + recovery_timeout_us(ctx);
@@ -239,7 +243,8 @@ fn deadline_us(ctx: &Context<'_>, hosts: &Hosts) -> u64 {
     ctx.now_us() + 10 * longest_us + ctx.plan.baseline.slack_us(8)
 }
 
-/// Returns whether the leader must survive the campaigns of members that are cut off from it.
+/// Returns whether the leader must keep its leadership when members that are cut off from it start
+/// elections.
 fn is_leader_protected(ctx: &Context<'_>) -> bool {
     ctx.plan.options.check_quorum && ctx.plan.baseline.is_lossless()
 }

@@ -1,7 +1,6 @@
 //! The clock of a simulated host, which may run fast or slow.
 //!
-//! The clock restarts at zero with each incarnation of the node, and never goes backwards in
-//! between.
+//! The clock resets to zero each time the node starts. Otherwise it never goes backwards.
 
 use crate::raft::TICK_US;
 

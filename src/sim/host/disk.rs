@@ -49,8 +49,8 @@ impl Incarnation {
         }
     }
 
-    /// Checks that the commit index being stored is consistent with the disk, because the node may
-    /// crash right after this write.
+    /// Checks that the term and entries behind a commit index are on disk before the index is
+    /// stored. The node may crash right after this write.
     fn check_commit_record(&self, entry: Base) -> Result<(), String> {
         let (hard_state, last, _) = self.storage.disk().durable();
         let (term, commit) = self.records.queued_at;
@@ -70,13 +70,14 @@ const fn is_record(call: &StoreCall<'_>) -> bool {
 }
 
 impl Host {
-    /// Writes all queued jobs as one group, unless another group is still being written.
+    /// Writes all queued storage jobs to disk as one group. Does nothing while the previous group
+    /// is still being written.
     pub(in crate::sim) fn start_writing(&mut self, ctx: &mut Context<'_>) -> CheckResult {
         let Self { running: Some(incarnation), disk_faults, .. } = self else { return Ok(()) };
         if !incarnation.storing.writes.is_empty() || incarnation.queue.calls().next().is_none() {
             return Ok(());
         }
-        // As with injected faults on a real node, a disk stall delays only log writes.
+        // A disk stall delays only log writes. Fault injection on a real node works the same way.
         let is_stalled = disk_faults.is_stalled() && !incarnation.queue.writes.is_empty();
         if is_stalled {
             return Ok(());
@@ -118,7 +119,8 @@ impl Host {
         Ok(())
     }
 
-    /// Applies a store call other than `persist`. Such calls take no virtual time.
+    /// Executes a store call that isn't a log write, such as recording the commit index. Such calls
+    /// take no virtual time.
     fn store_record(&mut self, ctx: &mut Context<'_>, call: StoreCall<'_>) -> CheckResult {
         let id = self.id;
         let is_checked = self.is_checked;
@@ -341,7 +343,8 @@ impl Host {
         }
     }
 
-    /// Restores a stopped node's disk from a volume snapshot, which its peers cannot detect.
+    /// Restores a stopped node's disk from a volume snapshot. The peers' handshakes cannot detect
+    /// this rollback.
     pub(in crate::sim) fn roll_back_disk(&mut self, ctx: &mut Context<'_>, copy: MemoryDisk) {
         self.disk = copy;
         ctx.coverage.hit(Situation::DiskRestored);

@@ -1,9 +1,9 @@
 //! Keeps lease reads safe when a node restarts with a different election timeout or lease setting.
 //!
-//! Real nodes have two mechanisms that keep leases safe across such a change, and both are modeled
-//! here. A leader uses its lease only while every peer that it has connected to has the same
-//! settings. A node also stores how long it may have promised not to vote, and waits that long
-//! after it starts.
+//! A leader's lease relies on its followers' promise not to vote for some time. Real nodes have two
+//! safeguards against changed settings, and both are modeled here:
+//! - A leader uses its lease only while every peer that it has connected to has the same settings.
+//! - A node stores the duration of its promise. After a restart, it waits that long before voting.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,23 @@ pub(super) const fn promised_ticks(options: &Options) -> Ticks {
     if options.leases { options.election_timeout_ticks } else { 0 }
 }
 
-/// The lease settings of a host and of its peers, each as the duration of the promise not to vote.
+/// The lease settings of a host and of its peers. With lease reads, a node promises its leader not
+/// to vote for some time. Each setting is the duration of that promise.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaseSettings {
     /// How long the running node promises not to vote.
     current_ticks: Ticks,
-    /// The duration of the promise not to vote as stored on disk, and the host's clock time from
-    /// which `current_ticks` may replace the stored value.
+    /// The duration stored on disk for the promise not to vote, and the host's clock time at which
+    /// any promise from before the restart expires. From then on, `current_ticks` may replace the
+    /// stored duration.
     stored: (Ticks, u64),
     /// How long each peer promises not to vote, as last announced by that peer.
     peer_ticks: BTreeMap<NodeId, Ticks>,
 }
 
 impl LeaseSettings {
-    /// Records a start at `clock_us`, and returns how long the node may previously have promised
-    /// not to vote.
+    /// Records that the node starts at `clock_us`. Before this start, the node may have promised
+    /// not to vote. Returns the duration of that promise.
     pub(super) fn start(&mut self, options: &Options, clock_us: u64) -> Ticks {
         let (previous_ticks, _) = self.stored;
         self.current_ticks = promised_ticks(options);

@@ -124,7 +124,8 @@ impl Host {
         let options = &mut self.options;
         let before = promised_ticks(options);
         options.election_timeout_ticks = timeout_ticks;
-        // If the plan has no leases, its clocks may drift too much to enable them safely.
+        // Enable leases only if the plan has them. In other plans, clocks may drift too much for
+        // leases to be safe.
         options.leases = leases && ctx.plan.options.leases;
         ctx.coverage.hit_if(Situation::PromiseShortened, promised_ticks(options) < before);
     }
@@ -146,8 +147,8 @@ impl Host {
         self.planned_crash = crash;
     }
 
-    /// Counts one output towards the planned crash. Returns the crash if it is due before that
-    /// output.
+    /// Advances the countdown to the planned crash. Call this before executing each output. Returns
+    /// the crash when it is due, in which case the output must not be executed.
     pub(in crate::sim) fn count_down_to_crash(&mut self) -> Option<PlannedCrash> {
         let crash = self.planned_crash.as_mut()?;
         if crash.outputs_left == 0 {

@@ -52,16 +52,14 @@ pub(super) const fn host_index(node: NodeId) -> usize {
 
 /// The status and metrics of a running node, as reported to the driver.
 #[derive(Clone, Debug)]
-pub struct DrivenReport {
+pub(crate) struct DrivenReport {
     pub status: Status,
     pub metrics: Metrics,
     pub facts: LogFacts,
     pub tail: Vec<Entry>,
     pub(crate) histograms: Histograms,
-    /// The number of clients that are waiting for an outcome.
-    pub waiting: usize,
     pub present_version: u16,
-    /// The store's notes about what it found on disk when the node started.
+    /// Diagnostic messages from opening the store when the node started.
     pub notes: Arc<[String]>,
     /// The reason why the node cannot continue, if it has stopped itself.
     pub ended: Option<(String, HaltReason)>,
@@ -95,7 +93,7 @@ struct Incarnation {
     tick_due: bool,
     turn_scheduled: bool,
     paused: bool,
-    /// The number of the client operation behind each unanswered ticket (request id).
+    /// Maps each unanswered ticket (request id) to the id of its client operation.
     tickets: BTreeMap<Ticket, u64>,
     /// The session commands that the node has not yet answered.
     stamps: BTreeMap<Ticket, Stamp>,
@@ -162,7 +160,7 @@ pub(super) struct Host {
     disk_faults: DiskFaults,
     pub(super) options: Options,
     settings: LeaseSettings,
-    /// The promise not to vote for another node that this node gave its leader before restarting.
+    /// The promise that this node gave its leader before restarting: not to vote for another node.
     promise: Option<VotingPromise>,
     /// The maximum duration of a batch of state machine work, in microseconds. Zero makes the work
     /// instantaneous.
@@ -189,7 +187,7 @@ pub(super) struct Host {
     /// Whether the safety checker models this node. The checker cannot model a node after an
     /// operator has broken Raft's assumptions.
     is_checked: bool,
-    /// The store's notes about what it found when it was last opened.
+    /// Diagnostic messages from the last time that the store was opened.
     notes: Arc<[String]>,
 }
 
@@ -396,7 +394,6 @@ impl Host {
             facts: node.log_facts(&status),
             tail: node.tail(status.last.index),
             histograms: node.meters().histograms(),
-            waiting: node.waiting(),
             present_version: node.required_version(),
             notes: Arc::clone(&self.notes),
             ended: node.halt_reason(),
@@ -456,7 +453,8 @@ impl Hosts {
         can_spare(ctx, &self.unreliable(ctx))
     }
 
-    /// Returns whether the cluster started with an older log version.
+    /// Returns whether the run includes upgrades, which is the case if the cluster started with an
+    /// older log format version.
     pub(super) fn has_upgrades(&self) -> bool {
         self.hosts.first().is_some_and(|host| host.options.log_version < VERSION)
     }

@@ -90,7 +90,8 @@ impl Host {
         }
         incarnation.queue_records(uptime_us);
         if let Some(tracer) = incarnation.tracer.as_mut().filter(|_| !outputs.is_empty()) {
-            // Do not trace the outputs after a planned crash, because they are never carried out.
+            // If a crash is planned partway through the outputs, trace only those before it. The
+            // rest are never executed.
             let surviving = crash_after.map_or(outputs.len(), |left| outputs.len().min(left as usize));
             tracer.outputs(now_us, incarnation.node.causes(), outputs.get(..surviving).unwrap_or_default());
         }
@@ -160,14 +161,15 @@ impl Host {
         let Some(incarnation) = &mut self.running else { return };
         match output {
             NodeOutput::Persist(persist) => {
-                incarnation.unsynced_since_us.get_or_insert(ctx.now_us());
+                incarnation.unsynced_since_us.get_or_insert_with(|| ctx.now_us());
                 incarnation.queue.add(Job::Persist(Box::new(persist)));
             }
             NodeOutput::TakeSnapshot { request, digest, frozen } => {
                 incarnation.taking_snapshot = true;
                 ctx.coverage.hit_if(Situation::SnapshotOfJoint, request.configuration.is_joint());
                 let fate = self.disk_faults.decide(DiskRequest::SnapshotWrite { bytes: 512 });
-                // On a stalled disk, use a fixed delay, because nothing waits for this write.
+                // A stalled disk would never finish the snapshot write. Nothing waits for this
+                // write, so let it finish after a fixed delay instead.
                 let wait_us = fate.delay_us.unwrap_or(500_000) + ctx.timing.below(ctx.plan.snapshot_us);
                 self.schedule(ctx, wait_us, HostTask::SnapshotWritten { request, digest, frozen, result: fate.result });
             }
@@ -176,7 +178,7 @@ impl Host {
                 let wait_us = 1 + ctx.timing.below(self.work_us.max(1));
                 self.schedule(ctx, wait_us, HostTask::Work(machine));
             }
-            // The safety checker has already verified the frozen state.
+            // The safety checker has already verified this copy of the state machine.
             NodeOutput::Frozen(..) => {}
             NodeOutput::Restore(meta) => {
                 incarnation.installing = true;

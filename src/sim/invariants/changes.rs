@@ -64,18 +64,18 @@ impl Roles {
 struct Change {
     changes: Vec<MemberChange>,
     decided_on: Option<Index>,
-    /// The leader's last index and heartbeat round when the request arrived. A learner must reach
-    /// both before it is promoted.
+    /// The leader's last index and heartbeat round when the request arrived. Before a learner is
+    /// promoted, it must reach this index and answer a later round.
     goal: (Index, u64),
     /// The value of `NodeFacts::awake_us` when the request arrived.
     requested_us: u64,
-    /// Whether the request is among the node's current inputs and arrived during a leadership
-    /// transfer.
+    /// Whether the request arrived during a leadership transfer. Only set while the node processes
+    /// the batch of inputs that contains the request.
     is_during_transfer: bool,
     /// The index of the configuration entry that implements the request, once appended.
     appended_at: Option<Index>,
-    /// Whether the request was answered. Even after a timeout answer, the leader may still append
-    /// the change in this term.
+    /// Whether the request was answered. If the answer was a timeout, the leader may still append
+    /// the change later in this term.
     is_answered: bool,
 }
 
@@ -86,7 +86,7 @@ struct Transfer {
     began_us: u64,
 }
 
-/// Tracks a node's open membership change and leadership transfer requests.
+/// Tracks a node's pending requests for membership changes and leadership transfers.
 #[derive(Default)]
 pub(super) struct Changes {
     open: BTreeMap<Ticket, Change>,
@@ -163,7 +163,8 @@ impl Changes {
         self.open.values().try_for_each(|change| check_waiting(step, leading, change))
     }
 
-    /// Checks that every configuration appended by a leader has a valid cause.
+    /// Checks that a leader appends a configuration entry only when it has a valid reason, such as
+    /// a membership change request.
     fn check_configurations(&mut self, step: &Step<'_>, leading: Option<&LeaderTerm>) -> CheckResult {
         let mut leads = step.before.role == Role::Leader;
         let mut before = &step.before.configuration;

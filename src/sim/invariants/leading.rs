@@ -14,7 +14,7 @@ const RULE: Property = Property::Protocol;
 /// The state of one follower, reconstructed from its replies to the leader.
 #[derive(Debug, Default)]
 pub(super) struct Follower {
-    /// The highest index that the follower's current incarnation has acknowledged.
+    /// The highest index that the follower has acknowledged since it last started.
     acknowledged: Index,
     /// The follower's highest log index that the leader may count towards a commit while processing
     /// its current inputs.
@@ -28,8 +28,8 @@ pub(super) struct Follower {
     round_sent_us: Option<u64>,
     /// The value of `NodeFacts::awake_us` at the follower's last reply.
     replied_us: Option<u64>,
-    /// The number of the current replication stream. `in_flight` holds the last index and size of
-    /// each unacknowledged message in the stream.
+    /// The `stream` number in the last `AppendEntries` that carried entries to this follower.
+    /// `in_flight` holds the last index and size of each unacknowledged message with that number.
     stream: u64,
     in_flight: VecDeque<(Index, u64)>,
     /// The number of snapshot bytes that the follower has acknowledged.
@@ -62,7 +62,8 @@ impl LeaderTerm {
             rounds: VecDeque::new(),
             expired_round: 0,
             has_yielded: false,
-            // The first heartbeat replies may take as long as the votes did.
+            // Give the followers a grace period. Their first heartbeat replies may take as long to
+            // arrive as their votes did.
             silence_from_us: awake_us + (awake_us - campaign_began_us) + step.facts.options.heartbeat_ticks * TICK_US,
             settled_us: awake_us,
         }
@@ -88,8 +89,8 @@ impl LeaderTerm {
         step.configurations().any(|members| is_quorum(members, has_answered))
     }
 
-    /// Returns whether a majority of `members` is still bound not to vote for another node, even if
-    /// their clocks run at the maximum drift.
+    /// Returns whether the leader has a valid lease. A majority of `members` must still be bound by
+    /// their promise not to vote, even if their clocks run at the maximum drift.
     pub(super) fn has_lease(&self, facts: &NodeFacts, members: &Configuration) -> bool {
         let options = &facts.options;
         let promised_us = (options.election_timeout_ticks - 1) * TICK_US;
@@ -156,7 +157,8 @@ impl LeaderTerm {
                 self.check_followers(step)?;
             }
             self.check_may_still_lead(step)?;
-            // A node reads its clock only when its Raft core receives an input.
+            // A node reads its clock only when its Raft core receives an input. Without a tick or
+            // message, `holds_lease` may be out of date, so don't check it.
             let is_fresh = step.facts.inputs.has_tick || !step.facts.inputs.messages.is_empty();
             step.require(
                 Property::Confirmation,
@@ -198,7 +200,8 @@ impl LeaderTerm {
                 if std::mem::replace(&mut follower.stream, append.stream) != append.stream {
                     follower.in_flight.clear();
                 }
-                // A probe is resent if its reply is lost, so it must not be counted twice.
+                // While probing a follower's log, the leader resends entries if the reply is lost.
+                // Don't count them as in flight twice.
                 follower.in_flight.retain(|(earlier, _)| *earlier <= append.prev.index);
                 let messages = follower.in_flight.len();
                 let bytes = follower.in_flight.iter().map(|it| it.1).sum::<u64>();

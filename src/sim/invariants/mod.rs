@@ -38,7 +38,8 @@ pub(super) struct Turn<'a> {
     pub(super) outputs: &'a [NodeOutput],
     /// The node's new status, or `None` if the only input was a tick that produced no output.
     pub(super) status: Option<&'a Status>,
-    /// The byte counts of the node's log, or `None` if the safety checker does not model it.
+    /// The size statistics of the node's log, or `None` if the safety checker does not track this
+    /// node.
     pub(super) bytes: Option<LogBytes>,
     /// Whether the node is known to be a voter in its committed or its newest configuration.
     pub(super) may_lead: bool,
@@ -52,7 +53,7 @@ pub(super) struct Turn<'a> {
 #[derive(Default)]
 struct Inputs {
     count: usize,
-    /// The received messages, except those from an earlier incarnation of their sender.
+    /// The received messages, except those that were sent before their sender's last restart.
     messages: Vec<Envelope>,
     has_tick: bool,
     has_persisted: bool,
@@ -63,8 +64,8 @@ struct Inputs {
 struct NodeFacts {
     options: Options,
     limits: FixedLimits,
-    /// The node's clock in microseconds. Unlike the clock that the node sees, this one continues
-    /// across restarts.
+    /// The host's clock in microseconds. It keeps counting across restarts, whereas the time that
+    /// the node sees is reset.
     clock_us: u64,
     /// The time that the node's timers have counted, in microseconds. A pause of the node counts as
     /// only one heartbeat interval.
@@ -72,7 +73,8 @@ struct NodeFacts {
     inputs: Inputs,
     /// The node's status before it processed the current inputs.
     before: Status,
-    /// The unsynced writes, each as its number and the value of `awake_us` when it was requested.
+    /// The unsynced disk writes. Each pair holds the write's sequence number and the value of
+    /// `awake_us` when it was requested.
     unsynced: VecDeque<(u64, u64)>,
     /// The term in which the node found that its state machine differs from its leader's.
     disputed_in: Option<Term>,
@@ -87,7 +89,8 @@ struct Step<'a> {
     outputs: &'a [NodeOutput],
 }
 
-/// The invariant checks for one incarnation of a node.
+/// The invariant checks for one incarnation of a node, which lasts from a start until the next
+/// stop.
 pub(super) struct Invariants {
     facts: NodeFacts,
     ticked_at_us: u64,
@@ -101,8 +104,8 @@ pub(super) struct Invariants {
 }
 
 impl Invariants {
-    /// Creates the checks for a node that starts at `clock_us`. `promise` is a promise not to vote
-    /// that its previous incarnation made.
+    /// Creates the checks for a node that starts at `clock_us`. If the node promised not to vote
+    /// before it restarted, `promise` holds that promise.
     pub(super) fn new(
         (options, limits): (Options, FixedLimits),
         status: Status,
@@ -239,7 +242,7 @@ impl Step<'_> {
         self.facts.inputs.messages.first().filter(|_| self.facts.inputs.count == 1)
     }
 
-    /// Returns whether the node led the same term before and after processing the inputs.
+    /// Returns whether the node was leader in the same term before and after this batch of inputs.
     fn leads_throughout(&self) -> bool {
         let leads = |status: &Status| (status.role == Role::Leader).then_some(status.hard_state.current_term);
         leads(self.before).is_some() && leads(self.before) == leads(self.after)
@@ -254,9 +257,9 @@ impl Step<'_> {
         std::iter::once(&self.before.configuration).chain(changed)
     }
 
-    /// Returns the term in which the node's state machine diverged from its leader's, if the
-    /// divergence still lasts. It lasts until the node follows a later leader, becomes the leader
-    /// or installs a snapshot.
+    /// Returns the term in which the node found that its state machine differs from the leader's,
+    /// or `None` if there is no such dispute now. A dispute ends when the node follows a new
+    /// leader, becomes the leader or installs a snapshot.
     fn open_dispute(&self) -> Option<Term> {
         let mut disputed_in = self.facts.disputed_in;
         for event in self.events() {
@@ -271,8 +274,8 @@ impl Step<'_> {
         disputed_in
     }
 
-    /// Returns whether the node's state machine differed from its leader's the whole time that it
-    /// processed the inputs.
+    /// Returns whether the node's state machine differed from the leader's throughout this batch of
+    /// inputs.
     fn disputes_throughout(&self) -> bool {
         self.facts.disputed_in.is_some() && self.facts.disputed_in == self.open_dispute()
     }

@@ -16,7 +16,7 @@ pub(super) struct Promptness {
     /// For each follower, when the last `AppendEntries` was sent (in `NodeFacts::awake_us`) and the
     /// highest commit index sent in this term.
     sent: BTreeMap<NodeId, (u64, Index)>,
-    /// The voters that have granted or refused their vote in the node's current campaign.
+    /// The replies in the node's current campaign: whether each voter granted its vote.
     votes: BTreeMap<NodeId, bool>,
 }
 
@@ -45,7 +45,8 @@ impl Promptness {
         Ok(())
     }
 
-    /// Checks that a campaign ends as soon as a majority has granted, or refused, its vote.
+    /// Checks that a campaign ends as soon as a majority has voted for the candidate, or a majority
+    /// has refused.
     fn check_election(&mut self, step: &Step<'_>) -> CheckResult {
         if step.before.role != Role::Candidate || step.before.hard_state != step.after.hard_state {
             self.votes.clear();
@@ -140,8 +141,8 @@ fn check_backtracking(step: &Step<'_>) -> CheckResult {
             sent.to == peer && matches!(&sent.message, Message::AppendEntries(append) if append.prev.index == probed)
         });
         let is_acknowledged = step.after.peers.iter().any(|it| it.id == peer && it.match_index >= probed);
-        // The leader can only probe entries that it has in memory, and it may have evicted
-        // committed entries.
+        // Skip the term check if the probed index is committed. The leader can only probe entries
+        // that it has in memory, and it may have evicted the committed ones.
         let can_match =
             probed <= hint.index && (probed <= step.before.commit || term_at(step.before, probed) <= Some(hint.term));
         step.require(RULE, !is_sent || is_acknowledged || can_match, || {

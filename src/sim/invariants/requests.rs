@@ -19,8 +19,8 @@ const FORWARDED_READ_TIMEOUT_US: u64 = 900_000;
 /// The progress of confirming a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Confirmation {
-    /// A majority must reply to a heartbeat round later than the given round. The given round is
-    /// zero if the node was not the leader when the read arrived.
+    /// Holds the leader's term and heartbeat round when the read arrived. A majority must reply to
+    /// a later round. If the node was not the leader, the term is `None` and the round is zero.
     AfterRound(Option<Term>, u64),
     /// The read may be answered once this index is applied.
     At(Index),
@@ -40,7 +40,7 @@ struct OpenRequest {
     /// The node's clock when the request arrived.
     requested_us: u64,
     deadline_us: u64,
-    /// Whether the node's state differed from its leader's when the request arrived.
+    /// Whether the node's state machine differed from the leader's when the request arrived.
     is_disputed: bool,
 }
 
@@ -60,13 +60,14 @@ pub(super) struct Requests {
     open: BTreeMap<Ticket, OpenRequest>,
     /// Reads that followers have forwarded to this leader.
     forwarded: BTreeMap<(NodeId, Epoch, Ticket), Confirmation>,
-    /// The size of the command among the node's current inputs, if any.
+    /// The size of the client command in the batch of inputs being processed, if there is one.
     command_bytes: Option<u64>,
     /// The number of open requests that are commands.
     commands: usize,
-    /// The size of the commands that wait for the current leadership transfer to end.
+    /// The total size of the commands that are held back until the current leadership transfer
+    /// ends.
     held: HeldBytes,
-    /// The byte counts of the log before the node processed the current inputs.
+    /// The log's size statistics before the node processed the current batch of inputs.
     bytes: Option<LogBytes>,
 }
 
@@ -102,7 +103,8 @@ impl Requests {
                 (ticket, RequestKind::InSession)
             }
             NodeInput::Read { ticket, by_lease, .. } => {
-                // Earlier inputs in the same batch may have changed the membership.
+                // The lease depends on the membership, which earlier inputs in this batch may have
+                // changed. If there were any, assume that the leader has a lease.
                 let has_lease = |leading: &LeaderTerm| {
                     leading.has_lease(facts, &facts.before.configuration) || facts.inputs.count > 1
                 };
@@ -200,7 +202,8 @@ impl Requests {
             })?;
             answered.push(key);
         }
-        // A forwarded read may arrive twice, so keep its record until no read is pending.
+        // A forwarded read may arrive twice and be answered twice. Keep the entries in `forwarded`
+        // until the leader has no pending reads.
         if leading.is_none() || (!answered.is_empty() && step.after.pending_reads == 0) {
             self.forwarded.clear();
         }
@@ -300,8 +303,8 @@ impl Requests {
             ("positions of waiting commands", held.positions, self.open.len()),
             ("messages that wait for a write", held.outbox, if facts.unsynced.is_empty() { 0 } else { usize::MAX }),
             ("digests", held.digests, facts.limits.digests),
-            // The limit applies separately to the node's clients and to reads forwarded by
-            // followers.
+            // Allow twice the limit, because the node applies it separately to its own clients'
+            // reads and to reads forwarded by followers.
             ("waiting reads", step.after.pending_reads, 2 * facts.limits.reads_waiting),
         ];
         counts.into_iter().try_for_each(|(name, count, max)| {

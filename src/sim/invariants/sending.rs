@@ -10,12 +10,13 @@ use crate::raft::{Entry, Envelope, EventKind, Message, NodeId, Status, Term};
 
 /// The state needed to check that a node's replies are truthful.
 pub(super) struct Sending {
-    /// For each leader, its newest term and the newest heartbeat round received in that term.
+    /// For each leader that this node has heard from: the leader's newest term, and the newest
+    /// heartbeat round received in that term.
     rounds: BTreeMap<NodeId, (Term, u64)>,
-    /// Whether the node has been quarantined (its log may have lost entries) ever since it started.
-    /// If so, every reply must say so.
+    /// Whether the node has been quarantined ever since it started, because its log may have lost
+    /// entries. While this is set, every reply must report the quarantine.
     quarantined_since_start: bool,
-    /// The last term in which the node found that its state differs from its leader's.
+    /// The last term in which the node found that its state machine differs from the leader's.
     disputed_in: Term,
 }
 
@@ -37,8 +38,9 @@ impl Sending {
     pub(super) fn check(&mut self, step: &Step<'_>) -> CheckResult {
         let leaves = step.events().any(|event| event.kind == EventKind::QuarantineLeft);
         self.quarantined_since_start &= !leaves;
-        // A completed write may release replies that were created before the node learned that
-        // its log may have lost entries.
+        // A quarantined node must report the quarantine in its replies. But a completed disk write
+        // may release replies that were created before the quarantine began, so exempt those
+        // batches.
         let is_quarantined =
             self.quarantined_since_start || (step.before.quarantined && !leaves && !step.facts.inputs.has_persisted);
         if let Some(event) = step.events().filter(|it| matches!(it.kind, EventKind::StateDisputed { .. })).last() {
@@ -73,8 +75,9 @@ impl Sending {
     }
 }
 
-/// Checks that an immediate reply to `AppendEntries` acknowledges only committed entries and
-/// entries that the request has shown to match.
+/// Checks that an immediate reply to `AppendEntries` or `InstallSnapshot` doesn't acknowledge too
+/// much. It may only cover entries that the request has shown to match. A reply to a snapshot may
+/// also cover committed entries.
 fn check_acknowledgement(step: &Step<'_>, sent: &Envelope) -> CheckResult {
     let (acknowledged, verified) = match (&sent.message, step.only_message().map(|request| &request.message)) {
         (Message::AppendEntriesReply(reply), Some(Message::AppendEntries(append))) => {
@@ -86,8 +89,8 @@ fn check_acknowledgement(step: &Step<'_>, sent: &Envelope) -> CheckResult {
         }
         (Message::InstallSnapshotReply(reply), Some(Message::InstallSnapshot(piece))) => {
             let SnapshotOutcome::Installed { match_index } = reply.outcome else {
-                // This reply makes the leader send more, so replying before the chunk is written
-                // would let chunks pile up in memory.
+                // A `Continue` reply makes the leader send more chunks. If the node replied before
+                // writing the current chunk, chunks could pile up in memory.
                 let writes = |output: &NodeOutput| matches!(output, NodeOutput::Persist(it) if !it.pieces.is_empty());
                 let is_early =
                     matches!(reply.outcome, SnapshotOutcome::Continue { .. }) && step.outputs.iter().any(writes);

@@ -33,14 +33,15 @@ pub(super) struct Voting {
     /// The value of `NodeFacts::awake_us` when the node last received a message from a leader.
     leader_seen_us: u64,
     campaign_began_us: u64,
-    /// The term of the last message from the node's leader, and the time (in `NodeFacts::awake_us`)
-    /// since which the node has been free to campaign.
+    /// The term in which the node last heard from its leader, and the time since which nothing has
+    /// kept it from starting an election. The time is a value of `NodeFacts::awake_us`.
     idle: Option<(Term, u64)>,
     /// Whether the node is a voter in its committed or its newest configuration.
     may_lead: bool,
     /// The pre-votes granted to this node, as pairs of term and voter.
     pre_votes: BTreeSet<(Term, NodeId)>,
-    /// The term in which the node campaigns because its leader sent it `TimeoutNow`.
+    /// The term of the election that the node starts for a leadership transfer, on receiving
+    /// `TimeoutNow`.
     by_transfer: Option<Term>,
     is_quarantined: bool,
     /// Whether the node found out while running that its log may have lost entries. It then does
@@ -189,7 +190,8 @@ impl Voting {
                 Message::RequestVote { .. } => self.protected_leader(step, message.from).is_some(),
                 _ => false,
             };
-        // The core handles a rejected pre-vote before it checks whether the sender was removed.
+        // A rejected pre-vote may raise the term even if its sender was removed from the cluster.
+        // The Raft core handles that reply before it checks the sender's membership.
         let is_exempt = matches!(message.message, Message::PreVoteReply { .. }) && step.before.leader.is_none();
         let campaigns = step.events().any(|event| event.kind == EventKind::BecameCandidate);
         if must_stay {
@@ -217,8 +219,8 @@ impl Voting {
             EventKind::BecameCandidate => return self.check_campaign(step, event),
             EventKind::PreVoteGranted { candidate } => return self.check_vote(step, event, candidate),
             EventKind::Voted { candidate } => {
-                // The node may have granted the vote before it processed the tick in the same
-                // batch.
+                // Granting a vote resets the election timer. A tick in the same batch may have come
+                // after the vote, so allow for that tick to count towards the new timeout.
                 let tick_us = step.facts.options.heartbeat_ticks * TICK_US * u64::from(step.facts.inputs.has_tick);
                 self.timer_from_us = step.facts.awake_us.saturating_sub(tick_us);
                 return self.check_vote(step, event, candidate);
@@ -303,7 +305,8 @@ impl Voting {
                 && step.facts.disputed_in.is_none();
             return step.require(RULE, is_ready, || format!("follows `{order}`, but is not ready to lead"));
         }
-        // By the time a pre-vote succeeds, the node may be following a leader again.
+        // By the time its pre-vote succeeds, the node may be following a leader again. It must not
+        // start an election then.
         if let Some(leader) = self.protected_leader(step, id) {
             return step.require(Property::Confirmation, false, || format!("campaigns, but must protect {leader}"));
         }

@@ -21,7 +21,8 @@ pub(super) struct Addresses {
     /// The `--peers` flag of each host.
     peer_flags: Vec<BTreeMap<NodeId, String>>,
     directories: Vec<Directory>,
-    /// For each sender and receiver, the incarnation numbers that the two had when they connected.
+    /// The connections, indexed by sender and then receiver. Each holds both hosts' `incarnation`
+    /// counters from when they connected.
     connections: Vec<Vec<Option<(u64, u64)>>>,
     moves: u64,
 }

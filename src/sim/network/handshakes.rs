@@ -19,8 +19,8 @@ const CLUSTER_NAME: &str = "sim";
 /// The handshake records that a data directory holds in addition to the store.
 #[derive(Clone, Debug, Default)]
 pub(in crate::sim) struct PeerRecords {
-    /// One record for each time the node started on this store, oldest first. The random number in
-    /// the first record serves as the store's id.
+    /// One record for each time the node started on this store, oldest first. Each record has a
+    /// random number, and the first record's number is the store's id.
     starts: Vec<Incarnation>,
     /// The last known state of each peer's store, by host.
     met: BTreeMap<usize, PeerStoreRecord>,
@@ -30,8 +30,8 @@ pub(in crate::sim) struct PeerRecords {
 pub(in crate::sim) struct Handshakes {
     /// The handshake records of each host.
     records: Vec<PeerRecords>,
-    /// For each pair of dialer and acceptor, their incarnations at the last handshake and whether
-    /// that handshake succeeded.
+    /// The last handshake between each dialing host and accepting host: both hosts' `incarnation`
+    /// counters at the time, and whether the handshake succeeded.
     last: BTreeMap<(usize, usize), ([u64; 2], bool)>,
     starts: u128,
     /// The coverage counter for refused handshakes, if they are counted.

@@ -40,8 +40,8 @@ pub(in crate::sim) struct MessageFaults {
     garbled: Vec<NodeId>,
     /// The most recent messages, which are replayed after a restart if the plan enables replays.
     recent: Option<VecDeque<Envelope>>,
-    /// A sample of older messages of each kind, which are replayed when their sender or receiver
-    /// campaigns or leads again.
+    /// A random sample of older messages of each kind. A message may be replayed when its sender or
+    /// receiver becomes a candidate or leader in a later term.
     archive: Option<(Rng, Vec<Vec<Envelope>>)>,
 }
 
@@ -112,7 +112,8 @@ impl MessageFaults {
         let Some(recent) = &self.recent else { return };
         let involves_node = |envelope: &&Envelope| envelope.from == id || envelope.to == id;
         let late: Vec<Envelope> = recent.iter().filter(involves_node).cloned().collect();
-        // Most replayed messages arrive early, before the restarted node has sent any new ones.
+        // Favor short delays, so that most replayed messages arrive before the restarted node has
+        // sent any new ones.
         let within_us = 5_000 << ctx.timing.below(7);
         for envelope in late {
             if ctx.timing.chance(1, 2) {
@@ -141,7 +142,8 @@ impl MessageFaults {
         if self.corrupt(envelope) {
             ctx.coverage.hit(Situation::EntryGarbled);
         }
-        // Link rules already duplicate the common kinds of message often enough.
+        // Sometimes deliver a late duplicate. Skip `AppendEntries` and its reply: they are so
+        // common that link rules already duplicate them often enough.
         let is_rare = !matches!(envelope.message, Message::AppendEntries(_) | Message::AppendEntriesReply(_));
         if let Some((rng, _)) = self.archive.as_mut().filter(|_| is_rare)
             && rng.chance(1, 16)

@@ -11,7 +11,7 @@ pub(super) use self::handshakes::PeerRecords;
 pub(super) use self::message_faults::Hold;
 use self::message_faults::MessageFaults;
 use self::tap::Tap;
-pub use self::tap::{MessageLabel, Received};
+pub(crate) use self::tap::{MessageLabel, Received};
 use super::context::Context;
 use super::coverage::Situation;
 use super::events::SimEvent;
@@ -112,7 +112,8 @@ impl Network {
         is_admitted
     }
 
-    /// Resets the addresses that a restarted node knows, and may replay its recent messages.
+    /// Handles a node's start. Resets its list of peer addresses, and may replay recent messages to
+    /// and from the node.
     pub(super) fn on_node_started(&mut self, ctx: &mut Context<'_>, host: usize) {
         if let Some(addresses) = &mut self.addresses {
             addresses.reset_peer_directory(host);
@@ -155,7 +156,8 @@ impl Network {
         Rules::new((0..self.host_count).map(node_id), self.base_delay_us)
     }
 
-    /// Returns link rules that have only the message loss that lasts for the whole run.
+    /// Returns the link rules without faults. They contain only the baseline message loss, which
+    /// lasts for the whole run.
     pub(super) fn baseline_rules(&self) -> Rules {
         let mut rules = self.clean_rules();
         self.apply_baseline_loss(&mut rules, &self.links(|_, _| true));
@@ -237,7 +239,8 @@ impl Network {
         self.addresses.as_mut().is_none_or(|addresses| addresses.try_connect(ctx, hosts, rules, from, to))
     }
 
-    /// Starts simulating handshakes. Each refused handshake is counted as `refusal_situation`.
+    /// Starts simulating handshakes. Each refused handshake increments the coverage counter
+    /// `refusal_situation`, if given.
     pub(super) fn enable_handshakes(&mut self, refusal_situation: Option<Situation>) {
         self.handshakes = Some(Handshakes::new(self.host_count, refusal_situation));
     }

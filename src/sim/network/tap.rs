@@ -11,7 +11,7 @@ use crate::transport::sent::{SENT_RETENTION_US, SentMessage};
 
 /// The sender, receiver and kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MessageLabel {
+pub(crate) struct MessageLabel {
     pub from: NodeId,
     pub to: NodeId,
     pub kind: MessageKind,
@@ -25,7 +25,7 @@ impl MessageLabel {
 
 /// Counts the messages that one node has received from another.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Received {
+pub(crate) struct Received {
     pub messages: u64,
     pub bytes: u64,
 }
@@ -76,7 +76,8 @@ impl Tap {
         received.bytes += envelope.message.cost_bytes();
     }
 
-    /// Holds back a message if it matches a pending pattern. Returns true if the message was held.
+    /// Holds back a message if it matches one of `patterns`, and removes that pattern. Returns true
+    /// if the message was held.
     pub(super) fn try_hold(&mut self, envelope: &Envelope) -> bool {
         let label = MessageLabel::new(envelope);
         let is_match = |pattern: &MessagePattern| pattern.covers(label.from, label.to, label.kind);
@@ -89,7 +90,6 @@ impl Tap {
     }
 
     /// Returns a node's recently sent messages: the newest of each kind on each link.
-
     pub(in crate::sim) fn sent(&self, node: NodeId, now_us: u64) -> Vec<SentMessage> {
         let of_node = self.sent.iter().filter(|((from, ..), _)| *from == node).map(|(_, message)| *message);
         // A delayed message is remembered until it has arrived.

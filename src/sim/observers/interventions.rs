@@ -31,17 +31,17 @@ const WRITE_INTERVAL_US: u64 = 20_000;
 /// The maximum number of uncommitted background writes.
 const MAX_PENDING_WRITES: u64 = 4;
 
-/// A cluster counts as stalled if it committed nothing for this long at the end of an observation,
-/// in microseconds. A slow baseline extends the limit.
+/// The cluster counts as stalled if an observation ends with this many microseconds without a
+/// commit. Runs with slow disks or links get extra time.
 const STALL_THRESHOLD_US: u64 = 700_000;
 
-/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
-/// trips.
+/// The extra time allowed in runs with slow disks or links, in steps. A step is one disk write plus
+/// one round trip.
 const SLACK_STEPS: u64 = 6;
 
 /// An action that the callback can take on the cluster. Its `Debug` output appears in traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Intervention {
+pub(crate) enum Intervention {
     Crash(NodeId),
     Restart(NodeId),
     Pause(NodeId),
@@ -60,7 +60,7 @@ pub enum Intervention {
 
 /// The observed result of an intervention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InterventionResult {
+pub(crate) struct InterventionResult {
     /// The leader that a majority follows at the end of the observation, and its term.
     pub leader: Option<(NodeId, Term)>,
     /// Whether the cluster was committing entries at the end of the observation.
@@ -73,7 +73,7 @@ pub struct InterventionResult {
 
 /// The reason why the intervention callback is being called.
 #[derive(Clone, Copy, Debug)]
-pub enum InterventionStage {
+pub(crate) enum InterventionStage {
     /// The callback may start a new intervention.
     Ready,
     /// The observation of the last intervention has ended with this result.
@@ -81,7 +81,7 @@ pub enum InterventionStage {
 }
 
 /// A callback that chooses an intervention and how long to observe it, in microseconds.
-pub type InterventionCallback<'a> =
+pub(crate) type InterventionCallback<'a> =
     &'a mut (dyn FnMut(&ReportedCluster, InterventionStage) -> Option<(Intervention, u64)> + Send);
 
 /// The commit progress seen since the current intervention began.
@@ -147,7 +147,7 @@ impl<'a> Interventions<'a> {
         actions
     }
 
-    /// Calls the callback, either to start an intervention or to report the last one's result.
+    /// Asks the test's callback for a new intervention, or gives it the result of the previous one.
     pub(super) fn poll(
         &mut self,
         ctx: &mut Context<'_>,

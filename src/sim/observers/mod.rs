@@ -1,5 +1,5 @@
-//! Lets tests observe a simulated cluster through its nodes' reports, and act on it. The tests of
-//! stall explanations and forecasts use this.
+//! Lets tests observe a simulated cluster through its nodes' reports, and act on the cluster. This
+//! is used to test how the console explains stalled writes and forecasts the effect of an action.
 //!
 //! A run with an observer ends when its fault phase does.
 
@@ -7,9 +7,9 @@ mod interventions;
 mod stalls;
 
 use self::interventions::Interventions;
-pub use self::interventions::{Intervention, InterventionCallback, InterventionResult, InterventionStage};
+pub(crate) use self::interventions::{Intervention, InterventionCallback, InterventionStage};
 use self::stalls::Stalls;
-pub use self::stalls::{StallObserver, StallRemedy, WriteProgress};
+pub(crate) use self::stalls::{StallObserver, StallRemedy, WriteProgress};
 use super::clients::Clients;
 use super::context::{Checked, Context};
 use super::events::Action;
@@ -23,7 +23,7 @@ use crate::transport::faults::{LinkRule, Links};
 
 /// The state of a node's process, as its supervisor would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProcessStatus {
+pub(crate) enum ProcessStatus {
     Up,
     Paused,
     Down,
@@ -33,7 +33,7 @@ pub enum ProcessStatus {
 
 /// The observable state of one simulated node.
 #[derive(Clone, Debug)]
-pub struct ReportedNode {
+pub(crate) struct ReportedNode {
     pub running: ProcessStatus,
     /// The node's status and metrics, or `None` while it is down.
     pub report: Option<(Status, Metrics)>,
@@ -72,7 +72,7 @@ impl ReportedNode {
 
 /// The observable state of all nodes and links.
 #[derive(Clone, Debug)]
-pub struct ReportedCluster {
+pub(crate) struct ReportedCluster {
     /// Virtual time in microseconds.
     pub now_us: u64,
     /// The nodes in order of their ids, which start at 1.
@@ -92,8 +92,7 @@ impl ReportedCluster {
     }
 
     /// Returns whether a node is running and not paused.
-    #[must_use]
-    pub fn is_up(&self, node: NodeId) -> bool {
+    pub(crate) fn is_up(&self, node: NodeId) -> bool {
         self.nodes.get(host_index(node)).is_some_and(|node| node.running == ProcessStatus::Up)
     }
 }
@@ -160,8 +159,8 @@ impl<'a> Observer<'a> {
     }
 }
 
-/// Stops faults from ending by themselves. Message faults and clock skew end now, because nodes
-/// cannot report them.
+/// Keeps the active faults from ending at their scheduled time. The exceptions are message faults
+/// and clock skew, which end now because nodes cannot report them.
 fn freeze_faults(ctx: &Context<'_>, hosts: &mut Hosts, network: &mut Network, nemesis: &mut Nemesis) {
     nemesis.cancel_heals();
     network.message_faults().end();

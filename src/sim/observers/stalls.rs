@@ -20,8 +20,8 @@ use crate::sim::network::Network;
 /// The interval between two calls to the stall observer, in virtual microseconds.
 const POLL_INTERVAL_US: u64 = 100_000;
 
-/// How long clients must wait without a commit before it counts as a stall, in microseconds. A slow
-/// baseline extends the limit.
+/// Writes count as stalled once clients have waited this many microseconds without a commit. Runs
+/// with slow disks or links get extra time.
 const STALL_THRESHOLD_US: u64 = 1_000_000;
 
 /// The time that each remedy gets to take effect, in microseconds.
@@ -30,17 +30,18 @@ const REMEDY_TIMEOUT_US: u64 = 1_500_000;
 /// The total time allowed for resolving a stall, in microseconds.
 const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
 
-/// The number of commits that ends a stall even if no write is acknowledged, since the clients may
-/// have timed out. It must be more than one, because a new leader commits one entry by itself.
+/// The number of commits after which a stall counts as over. No write has to be acknowledged,
+/// because the clients may have timed out. One commit is not enough, because a new leader commits
+/// its own no-op entry.
 const RECOVERY_COMMITS: u64 = 5;
 
-/// The extra time allowed in runs with slow disks or links, as a number of disk writes and round
-/// trips.
+/// The extra time allowed in runs with slow disks or links, in steps. A step is one disk write plus
+/// one round trip.
 const SLACK_STEPS: u64 = 8;
 
 /// Whether writes are making progress, according to the simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteProgress {
+pub(crate) enum WriteProgress {
     /// No stall is detected, or the last remedy is still being given time to work.
     Flowing {
         /// The time since the last commit, in microseconds.
@@ -61,7 +62,7 @@ pub enum WriteProgress {
 
 /// A remedy that the observer can suggest for a stall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StallRemedy {
+pub(crate) enum StallRemedy {
     /// Ends all link and disk faults.
     Heal,
     Restart(NodeId),
@@ -71,7 +72,7 @@ pub enum StallRemedy {
 }
 
 /// A callback that inspects the cluster every 100 ms, and suggests a remedy during a stall.
-pub type StallObserver<'a> = &'a mut (dyn FnMut(&ReportedCluster, WriteProgress) -> Option<StallRemedy> + Send);
+pub(crate) type StallObserver<'a> = &'a mut (dyn FnMut(&ReportedCluster, WriteProgress) -> Option<StallRemedy> + Send);
 
 #[derive(Clone, Copy, Debug)]
 struct Recovery {
@@ -88,7 +89,7 @@ pub(in crate::sim) struct Stalls<'a> {
     callback: StallObserver<'a>,
     committed: Index,
     committed_us: u64,
-    /// The time at which the first write after the last commit began.
+    /// The start time of the first client write since the last commit.
     awaited_us: Option<u64>,
     recovery: Option<Recovery>,
 }
@@ -163,8 +164,8 @@ impl<'a> Stalls<'a> {
                 WriteProgress::Stalled { attempts: recovery.attempts }
             }
             None if has_idle_leader => {
-                // Not a stall: clients wait for unresponsive nodes, but a healthy leader
-                // exists.
+                // A healthy leader has nothing to commit, so this is not a stall. The clients are
+                // merely waiting on unresponsive nodes.
                 self.awaited_us = None;
                 WriteProgress::Flowing { quiet_us: now_us - self.committed_us, is_awaited: false }
             }
@@ -180,7 +181,8 @@ impl<'a> Stalls<'a> {
     }
 }
 
-/// Returns whether there is a leader that a majority follows and that has nothing to commit.
+/// Returns whether the cluster has an idle leader: a majority follows it, and it has nothing to
+/// commit.
 fn has_idle_leader(ctx: &Context<'_>, hosts: &Hosts, network: &Network) -> bool {
     let members = ctx.checker.members();
     let follows = |host: usize, leader: usize| {

@@ -25,7 +25,7 @@ fn same_seed_gives_same_trace() {
 
 #[test]
 #[ignore = "slow"]
-fn text_trace_does_not_change_run() {
+fn enabling_text_trace_does_not_change_run() {
     for seed in 0..sweep(1, 12) {
         let with_trace = traced(seed, Profile::Everything).0;
         let without_trace = run(seed, Profile::Everything, &Limits::default());
@@ -45,9 +45,8 @@ fn different_seeds_give_different_fingerprints() {
     assert_eq!(fingerprints.len(), 20);
 }
 
-/// Removing faults from a plan must leave the remaining faults unchanged.
 #[test]
-fn removing_faults_preserves_the_rest() {
+fn removing_faults_from_plan_leaves_other_faults_unchanged() {
     let all = RunPlan::draw(3, Profile::Everything, &Limits::default()).faults;
     let keep: Vec<usize> = all.iter().map(|fault| fault.number).filter(|number| number % 3 == 0).collect();
     let some = RunPlan::draw(3, Profile::Everything, &Limits { keep: Some(keep), ..Limits::default() }).faults;

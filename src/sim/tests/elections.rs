@@ -37,7 +37,8 @@ fn wider_timeout_range_speeds_up_elections() {
     let medians = all.each_ref().map(|trials| median_us(trials));
     assert!(medians[0] > medians[1] && medians[1] > medians[2], "{medians:?}");
     for trial in all.iter().flatten() {
-        // The crash comes at most half an election timeout after the last heartbeat.
+        // The leader crashes at most half an election timeout after its last heartbeat. At least
+        // the other half, 75 ms, must pass before an election.
         assert!(trial.without_leader_us > Some(75 * MS) && trial.terms > trial.split_votes, "{trial:?}");
     }
     assert_eq!(run(&settings(155)), all[1], "the same seed should give the same trials");
@@ -45,7 +46,7 @@ fn wider_timeout_range_speeds_up_elections() {
 }
 
 #[test]
-fn remaining_majority_elects_with_pre_vote() {
+fn majority_elects_leader_with_pre_vote_after_two_nodes_crash() {
     let fewer = ElectionSettings { failed: 2, pre_vote: true, tick_us: 10 * MS, ..settings(300) };
     assert_eq!(fewer.check(), Ok(()));
     assert!(run(&fewer).iter().all(|trial| trial.without_leader_us.is_some()));

@@ -32,7 +32,8 @@ fn history(seed: u64) -> Vec<HistoryRecord> {
 /// back its disk, after which the traces may rightly show a violation.
 #[derive(Default)]
 struct Traces {
-    /// The lines before the deliberate damage, or all lines if there was none.
+    /// The trace lines before a node's memory was corrupted or its disk rolled back. If neither
+    /// happened, these are all the lines.
     before_damage: Vec<String>,
     after_damage: Vec<String>,
 }
@@ -87,7 +88,7 @@ fn client_histories_are_linearizable() {
     assert!(ok > sweep(400, 4_000) && fail > sweep(0, 400) && info > sweep(0, 100), "{ok} {fail} {info}");
 }
 
-/// Rewrites a read in a valid history to return an overwritten value, which the checker must catch.
+/// Edits a valid history so that one read returns a stale value. The checker must catch this.
 #[test]
 #[ignore = "slow"]
 fn injected_stale_read_is_detected() {
@@ -123,12 +124,13 @@ fn injected_stale_read_is_detected() {
         assert_eq!(violation.property, Property::Linearizability, "{violation}");
         caught += 1;
     }
-    // Not every rewrite is caught, because an old value can be valid during concurrent writes.
+    // The checker can't catch every falsified read, because an old value can be valid during
+    // concurrent writes.
     assert!(caught >= 10, "{caught}");
 }
 
 #[test]
-fn list_operations_leave_gaps_in_history() {
+fn list_operations_are_omitted_from_client_history() {
     let records = history(1);
     let invoked: Vec<u64> = (records.iter())
         .filter(|record| matches!(record.event, HistoryEvent::Invoke { .. }))
@@ -164,8 +166,8 @@ fn node_traces_pass_independent_checker() {
     }
 }
 
-/// The checker of `raft-tui trace check` has less information than the simulator's, so it must
-/// accept every run that the simulator accepts.
+/// `raft-tui trace check` has less information than the simulator's safety checker. It must
+/// therefore accept every run that the simulator accepts. It must still detect corrupted traces.
 #[test]
 fn trace_checker_accepts_only_valid_traces() {
     let mut applied = 0;

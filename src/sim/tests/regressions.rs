@@ -1,4 +1,5 @@
-//! Pins a seed for each rare situation in which a node or a simulator check once had a bug.
+//! Regression tests for rare situations in which a node or a simulator check once had a bug. A
+//! table lists a seed that reaches each situation.
 //!
 //! Any change to the simulator's random draws changes these runs. To regenerate the table, run
 //! `cargo test --release --lib -- --ignored --nocapture sim::tests::regressions`.

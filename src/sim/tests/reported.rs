@@ -53,7 +53,8 @@ impl Session {
             view.faults.push(fault("faults of links", Vec::new(), None));
         }
         for (id, node) in (1..).map(NodeId).zip(&cluster.nodes) {
-            // A stalled disk has an infinite delay, but a real session reports a finite one.
+            // A stalled disk has an infinite delay. Cap it, because a real console session reports
+            // a finite delay.
             let delay_us = node.disk_delay_us.map(|us| us.min(60_000_000));
             view.faults.extend(delay_us.map(|us| fault("slow-disk", vec![id], Some(us))));
         }
@@ -61,8 +62,8 @@ impl Session {
     }
 }
 
-/// Chooses the configuration as a real session does: the leader's, or else the newest one reported.
-/// Before the first report, all nodes count as members.
+/// Chooses the cluster configuration as the real console does: the leader's, or else the newest one
+/// reported. Before the first report, all nodes count as members.
 fn members(view: &ClusterView) -> Configuration {
     let reported_by = |node: &NodeView| node.status().map(|status| status.configuration.clone());
     let known = view.nodes.iter().filter_map(reported_by).filter(|known| !known.voters().is_empty());

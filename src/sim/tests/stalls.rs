@@ -18,7 +18,8 @@ use crate::util::sweep::sweep;
 /// The number of stalls in a full test run, unless `STALLS` is set.
 const STALLS: usize = 200;
 
-/// Returns how a stall's explanation contradicts the simulator's state, or `None` if it is true.
+/// Checks the console's explanation of a stall against the simulator's state. Returns what is wrong
+/// with the explanation, or `None` if it is correct.
 fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> Option<String> {
     let is_up = |node: NodeId| cluster.is_up(node);
     let can_reach =

@@ -44,7 +44,8 @@ fn combined_faults_cause_no_violations() {
     let batch = batch(Profile::Everything, 0..40);
     assert!(batch.faults > 1_000, "{}", batch.faults);
     let missing = batch.coverage.missing();
-    // Two thousand seeds must reach every situation, but forty reach only most of them.
+    // It takes about two thousand seeds to reach every situation. This test runs only forty, so
+    // allow some to be missing.
     assert!(missing.len() < 25, "{:?}", missing.iter().map(|situation| situation.name()).collect::<Vec<_>>());
 }
 

@@ -12,7 +12,7 @@ pub fn identity() -> Identity {
     Identity { cluster: 0xC1u128, node: NodeId(1), configuration: Configuration::first(3) }
 }
 
-pub fn hard(term: u64, vote: Option<u64>) -> HardState {
+pub(crate) fn hard(term: u64, vote: Option<u64>) -> HardState {
     HardState { current_term: Term(term), voted_for: vote.map(NodeId) }
 }
 
@@ -27,15 +27,15 @@ pub struct Log {
 }
 
 impl Log {
-    pub fn last(&self) -> LogPosition {
+    pub(crate) fn last(&self) -> LogPosition {
         self.entries.last().map_or(self.base.position, Entry::position)
     }
 
-    pub fn chain(&self) -> Digest {
+    pub(crate) fn chain(&self) -> Digest {
         self.entries.last().map_or(self.base.chain, |entry| entry.chain)
     }
 
-    pub fn entry(&self, index: u64) -> &Entry {
+    pub(crate) fn entry(&self, index: u64) -> &Entry {
         self.entries.iter().find(|entry| entry.index.0 == index).expect("the entry should be in the log")
     }
 
@@ -57,7 +57,8 @@ impl Log {
         let mut entries = Vec::new();
         for _ in 0..count {
             let index = self.last().index.next();
-            // Use non-repeating content, so that no two regions of a journal look alike.
+            // Give each command distinct bytes, so that tests can locate an entry by searching the
+            // database's journal file.
             let seed = xxh3_128(&[index.0.to_le_bytes(), term.to_le_bytes()].concat());
             let command: Vec<u8> =
                 (0..bytes as u64).map(|at| xxh3_128(&(seed + u128::from(at)).to_le_bytes()) as u8 | 1).collect();
@@ -75,12 +76,12 @@ impl Log {
     }
 
     /// Replaces the entries at and after `from` with `count` entries of `term`.
-    pub fn replace(&mut self, from: u64, term: u64, count: usize) -> Persist {
+    pub(crate) fn replace(&mut self, from: u64, term: u64, count: usize) -> Persist {
         self.entries.retain(|entry| entry.index.0 < from);
         Persist { truncate_from: Some(Index(from)), ..self.append(term, count, 20) }
     }
 
-    pub fn meta(&self, index: u64, body: &[u8]) -> SnapshotMeta {
+    pub(crate) fn meta(&self, index: u64, body: &[u8]) -> SnapshotMeta {
         let entry = self.entry(index);
         SnapshotMeta {
             last: entry.position(),
@@ -94,7 +95,7 @@ impl Log {
     }
 
     /// Records a snapshot whose body is already written, and compacts the log up to `compact_to`.
-    pub fn take_snapshot(&mut self, meta: &SnapshotMeta, compact_to: u64) -> Persist {
+    pub(crate) fn take_snapshot(&mut self, meta: &SnapshotMeta, compact_to: u64) -> Persist {
         if let Some(at) = self.entries.iter().position(|entry| entry.index.0 == compact_to) {
             self.base = Base { position: self.entries[at].position(), chain: self.entries[at].chain };
             self.entries.drain(..=at);
@@ -105,7 +106,7 @@ impl Log {
     }
 
     /// Replaces the whole log with a snapshot received from a leader.
-    pub fn install(&mut self, meta: &SnapshotMeta, body: &[u8]) -> Persist {
+    pub(crate) fn install(&mut self, meta: &SnapshotMeta, body: &[u8]) -> Persist {
         self.base = Base { position: meta.last, chain: meta.chain };
         self.entries.clear();
         self.snapshot = Some(meta.clone());
@@ -116,7 +117,7 @@ impl Log {
     }
 
     /// Returns a write with only the first chunk of a snapshot from a leader.
-    pub fn receive(&mut self, last: LogPosition, begin: &'static [u8]) -> Persist {
+    pub(crate) fn receive(&mut self, last: LogPosition, begin: &'static [u8]) -> Persist {
         let pieces = vec![SnapshotPiece { last, offset: 0, bytes: Bytes::from_static(begin) }];
         Persist { pieces, ..self.persist() }
     }
@@ -127,7 +128,7 @@ impl Log {
         self.assert_content_is(recovered);
     }
 
-    pub fn assert_content_is(&self, recovered: &Recovered) {
+    fn assert_content_is(&self, recovered: &Recovered) {
         assert_eq!(recovered.hard_state, self.hard_state);
         assert_eq!(recovered.base, self.base);
         assert_eq!(
@@ -150,12 +151,12 @@ pub fn load(store: &mut dyn Storage) -> Recovered {
 }
 
 /// Writes the body of a locally taken snapshot.
-pub fn write_body(store: &dyn Storage, last: LogPosition, body: &'static [u8]) -> (u64, Digest) {
+pub(crate) fn write_body(store: &dyn Storage, last: LogPosition, body: &'static [u8]) -> (u64, Digest) {
     store.snapshots().write(last, Box::new(move |to| to.write_all(body))).expect("the body should be written")
 }
 
 /// Reads an entire snapshot body.
-pub fn read_body(store: &dyn Storage, meta: &SnapshotMeta) -> Vec<u8> {
+pub(crate) fn read_body(store: &dyn Storage, meta: &SnapshotMeta) -> Vec<u8> {
     let mut body = Vec::new();
     let mut reader = store.snapshots().open(meta).expect("the body should open");
     reader.read_to_end(&mut body).expect("the body should be readable");

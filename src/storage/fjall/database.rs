@@ -71,8 +71,8 @@ pub(super) struct Contents {
 /// The changes to write in one atomic batch.
 pub(super) struct Change<'a> {
     pub(super) puts: Vec<&'a Entry>,
-    /// The indexes truncated from the end of the log, even if the same batch writes new entries at
-    /// them.
+    /// The indexes truncated from the end of the log. This includes indexes that the same batch
+    /// refills with new entries.
     pub(super) removes: Vec<Index>,
     pub(super) bounds: Bounds,
     pub(super) hard_state: HardState,
@@ -94,8 +94,10 @@ impl<'a> SnapshotPointer<'a> {
 }
 
 /// Returns a no-op write to the `log` keyspace, for batches that change no entry. The write deletes
-/// the unused key right after the last entry. A key far from the end of the log would make fjall's
-/// next table overlap all older tables.
+/// an unused key.
+///
+/// It uses the key right after the last entry. With a more distant key, the key range of fjall's
+/// next table would overlap all older tables.
 fn noop_log_write(bounds: Bounds) -> (Space, Slice, Option<Slice>) {
     (Space::Log, key(bounds.last.index.next()), None)
 }
@@ -164,7 +166,7 @@ impl Database {
         catch_unwind(AssertUnwindSafe(|| self.read())).unwrap_or_else(|_| Err("reading the database panicked".into()))
     }
 
-    /// Returns whether the database has the first on-disk format, which is recognized by a
+    /// Returns whether the database uses the oldest on-disk format. That format has an empty
     /// placeholder at log key 0.
     pub(super) fn is_first_format(&self) -> bool {
         let mut found = false;
@@ -184,7 +186,8 @@ impl Database {
             encode_segment(segment, &mut record).map_err(encoding)?;
             batch.push((Space::Log, key(segment[0].index), Some(Slice::new(&record))));
         }
-        // A batch must not both write and remove a key.
+        // A batch must not both write and remove the same key, so don't remove keys that were just
+        // written.
         let written = batch.len();
         for removed in change.removes.iter().copied().map(key) {
             if batch[..written].binary_search_by(|(_, key, _)| key.cmp(&removed)).is_err() {
@@ -214,8 +217,8 @@ impl Database {
         }
     }
 
-    /// Populates an empty database with `log`. The owner record is written last, because a database
-    /// without one is treated as incomplete.
+    /// Populates an empty database with `log`. The `owner` record marks the database as complete,
+    /// so it is written last.
     pub(super) fn fill(self, owner: Owner, log: &VerifiedLog, hard_state: HardState) -> Result<Self, StorageError> {
         let bounds = Bounds::from_shape(&log.shape);
         let mut puts = Vec::new();
@@ -240,12 +243,14 @@ impl Database {
 /// A new segment starts at every log index that is a multiple of this. The value is part of the
 /// on-disk format.
 const SEGMENT_ALIGNMENT: u64 = 256;
-/// A segment ends as soon as it reaches this size.
+/// A log segment (a run of entries stored under one key) ends once it reaches this size.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
-/// Returns the lowest possible key of the segment that contains `index`. The result is never 0,
-/// because the first on-disk format keeps an empty placeholder at that key and no entry has index
-/// 0.
+/// Returns the lowest possible key of the segment that contains `index`. A segment's key is its
+/// first index.
+///
+/// Never returns 0. No entry has that index, and the oldest on-disk format stores an empty
+/// placeholder there.
 fn lowest_segment_key(index: Index) -> Index {
     Index((index.0 / SEGMENT_ALIGNMENT * SEGMENT_ALIGNMENT).max(1))
 }

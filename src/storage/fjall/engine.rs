@@ -41,7 +41,7 @@ const BLOCK_BYTES: u32 = 32 << 10;
 /// The two keyspaces of a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Space {
-    /// Maps an index to the segment of entries that starts there.
+    /// Holds the log in segments of consecutive entries, each keyed by its first index.
     Log,
     /// Holds all records other than log entries.
     Meta,
@@ -113,7 +113,8 @@ pub(super) struct Fjall {
     meta: Keyspace,
     flush_bytes: u64,
     has_large_memtables: bool,
-    /// The duration of the fastest commit since the last flush, as an estimate of one sync.
+    /// An estimate of how long a disk sync takes: the duration of the fastest batch commit since
+    /// the last memtable flush.
     fastest_commit: Cell<Duration>,
     inner: fjall::Database,
 }
@@ -140,8 +141,9 @@ fn builder(path: &Path) -> fjall::DatabaseBuilder<fjall::Database> {
         .journal_compression(CompressionType::None)
 }
 
-/// Returns the multiplier for the flush threshold on a disk with this sync duration. It is capped
-/// so that memtables stay below [`MEMTABLE_BYTES`].
+/// Returns the factor by which to raise the memtable flush threshold, given how long a disk sync
+/// takes. Slower disks flush less often. The factor is capped so that memtables stay below
+/// [`MEMTABLE_BYTES`].
 fn flush_factor(sync: Duration) -> u64 {
     (sync.div_duration_f64(FAST_SYNC) as u64).clamp(1, MEMTABLE_BYTES / (FLUSH_BYTES + FLUSH_JITTER_BYTES))
 }
@@ -169,7 +171,8 @@ impl Fjall {
         let log = keyspace("log")?;
         let meta = keyspace("meta")?;
         meta.insert(LARGE_MEMTABLES, []).map_err(storage_error("creating a keyspace"))?;
-        // Sync the directory ourselves, because fjall only syncs it before creating the keyspaces.
+        // fjall syncs this directory before it creates the keyspaces in it, but not afterwards.
+        // Sync it again to make them durable.
         let keyspaces = path.join("keyspaces");
         durable::sync_dir(&keyspaces).context("syncing", &keyspaces)?;
         Ok(Self::new(inner, log, meta))
@@ -234,8 +237,8 @@ impl KeyValues for Fjall {
         self.flush_if_full()
     }
 
-    /// Drops whole tables instead of writing tombstones, which would cost a write per entry and
-    /// make the worker merge every table with older ones.
+    /// Discards log entries by dropping whole tables. Tombstones would cost a write per entry, and
+    /// would make fjall's background worker merge every table with older ones.
     fn discard(&self, last: u64) -> Result<(), StorageError> {
         let tree = &self.log.tree;
         let last = last.to_be_bytes();

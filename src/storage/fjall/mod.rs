@@ -61,7 +61,8 @@ pub struct FjallOptions {
     /// A replacement for fjall as the log's key-value store, for tests on simulated disks.
     #[doc(hidden)]
     pub engine: Option<Arc<dyn Engine>>,
-    /// The clock that decides when the record of the last acknowledged log position is synced.
+    /// The clock that schedules syncs of the `mark` file, which stores the last acknowledged log
+    /// position.
     #[doc(hidden)]
     pub now: fn() -> Instant,
 }
@@ -72,7 +73,7 @@ pub struct FjallOptions {
 pub struct Former {
     /// The store ID, if known.
     pub store: Option<u128>,
-    /// A lower bound on the store's epoch.
+    /// A lower bound on the store's epoch, the number of times that it has been opened.
     pub epoch: Epoch,
 }
 
@@ -188,8 +189,9 @@ impl FjallStorage {
         Ok(())
     }
 
-    /// Commits a batch to the database. The `mark` file, which records the last acknowledged
-    /// position, is synced in parallel when due. This way, no write waits for two syncs in a row.
+    /// Commits a batch to the database. If the `mark` file (the last acknowledged position) is due
+    /// for a sync, that runs in parallel with the commit. A write thus never waits for two syncs in
+    /// a row.
     fn commit(&mut self, change: &Change<'_>) -> Result<(), StorageError> {
         let now = (self.now)();
         let (Some(database), true) = (&self.database, self.mark.is_due(now)) else {
@@ -202,7 +204,7 @@ impl FjallStorage {
             database.commit(change)?;
             syncing.map_or(Ok(()), |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         })?;
-        // If no thread was spawned to sync the last acknowledged position, sync it here.
+        // Sync the `mark` file here if the thread above was not spawned.
         self.mark.sync_if_dirty(now)
     }
 
@@ -251,7 +253,8 @@ impl FjallStorage {
 }
 
 impl FjallStorage {
-    /// Returns the latest recovered configuration, falling back to the initial one, `first`.
+    /// Returns the newest cluster configuration in the recovered state. Falls back to `first`, the
+    /// cluster's initial configuration.
     #[must_use]
     pub fn configuration(&self, first: &Configuration) -> Configuration {
         self.loaded.as_ref().map_or_else(|| first.clone(), |loaded| loaded.recovered.configuration(first))
@@ -287,8 +290,9 @@ impl Storage for FjallStorage {
 
     fn begin_quarantine(&mut self, reason: &str) -> Result<(), StorageError> {
         self.usable_database()?;
-        // First flag the stored last acknowledged position as unreliable. A quarantined node may
-        // vote if it knows that position, but this store's record of it is outdated.
+        // A quarantined node may still vote if it knows the last log position that it acknowledged.
+        // The position in this store's `mark` file is outdated, so flag it as inexact before
+        // recording the quarantine.
         let begun = self
             .mark
             .set_inexact()
@@ -335,8 +339,9 @@ impl Drop for FjallStorage {
     }
 }
 
-/// Adds the amount of free space to a disk-full error. An unexplained failure of background work is
-/// also checked against the free space, since a full disk is the likely cause.
+/// Replaces a disk-full error with one that reports the free space, if that is below the minimum.
+/// Does the same for a `Poisoned` error, which doesn't say why background work failed: a full disk
+/// is the likely cause.
 fn explain_full_disk(node_dir: &NodeDir, min_free_bytes: u64, error: StorageError) -> StorageError {
     let is_disk_full = matches!(error, StorageError::Io { .. }) && error.is_no_space();
     if is_disk_full || matches!(error, StorageError::Poisoned(_)) {

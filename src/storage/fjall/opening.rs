@@ -219,7 +219,8 @@ impl Opening {
         if !is_false_quarantine(reason, mark.is_exact(false)) {
             return Ok(());
         }
-        // An operator may have moved the original database back by hand.
+        // Find the original database. The quarantine moved it aside, but an operator may have moved
+        // it back by hand.
         let (path, original) = if database.is_first_format() {
             (self.node_dir.database.clone(), database.read_all())
         } else {
@@ -427,8 +428,8 @@ fn create_database(
         return Database::new(engine.create(path)?).fill(owner, log, hard_state);
     }
     let database = Database::create(path)?.fill(owner, log, hard_state)?;
-    // Also write the owner to a plain file, so that a database from another store can be rejected
-    // without opening it.
+    // Also record which store owns the database in a plain file. Another store's database can then
+    // be rejected without opening it.
     let encoded = encode_record(&owner).map_err(|why| StorageError::Database { doing: "encoding", why })?;
     std::fs::write(path.join("owner"), encoded).context("writing", path)?;
     Ok(database)
@@ -444,16 +445,17 @@ fn is_snapshot_lost(error: &StorageError) -> bool {
     }
 }
 
-/// The start of the quarantine reason that build 8ee281b recorded when it mistook an intact
-/// database for a corrupt one.
+/// Build 8ee281b had a bug that quarantined intact databases as corrupt. The reason that it
+/// recorded starts with this text.
 const FALSE_QUARANTINE_REASON: &str = "entry 0 is empty";
-/// A phrase in the quarantine reason of a log that ended before its last acknowledged position. The
-/// phrase proves that this position was readable, and that the log was not already quarantined.
+/// This phrase appears in the quarantine reason if the log ended before the last acknowledged
+/// position in the `mark` file. Its presence proves that the file was readable, and that the log
+/// was not already quarantined.
 const COMPARED_WITH_MARK: &str = "it was promised up to";
 
-/// Returns whether a quarantine was caused by the bug in build 8ee281b and can be undone. Undoing
-/// it requires a reliable record of the last acknowledged position, to prove that nothing else was
-/// lost.
+/// Returns whether a quarantine was a false alarm that can be undone. Build 8ee281b had a bug that
+/// quarantined intact databases. Undoing that requires a reliable record of the last acknowledged
+/// position, to prove that nothing was really lost.
 fn is_false_quarantine(reason: &str, is_mark_exact: bool) -> bool {
     reason.starts_with(FALSE_QUARANTINE_REASON) && (is_mark_exact || reason.contains(COMPARED_WITH_MARK))
 }

@@ -137,13 +137,14 @@ fn find_fatal_damage(database: &Path) -> Result<Option<String>, StorageError> {
     Ok(None)
 }
 
-/// Verifies a keyspace's manifest against the checksum in its `current` file. fjall writes that
-/// checksum but never checks it, and some corruption causes a panic that aborts the process.
+/// Verifies a keyspace's manifest against the checksum in the keyspace's `current` file. fjall
+/// writes that checksum but never checks it, and a corrupt manifest can make fjall abort the
+/// process.
 fn manifest_is_intact(keyspace: &Path) -> Result<bool, StorageError> {
     let path = keyspace.join("current");
     let current = fs::read(&path).context("reading", &path)?;
-    // The file holds a version number, an xxh3-128 and a checksum type. Any other length is an
-    // unknown format that we can't verify.
+    // The file is 25 bytes long: the manifest's version number, its xxh3-128 and a checksum type. A
+    // file of any other length has an unknown format, so assume that the manifest is intact.
     let Ok(current) = <[u8; 25]>::try_from(current) else { return Ok(true) };
     let (Some(number), Some(checksum)) = (current.first_chunk::<8>(), current[8..].first_chunk::<16>()) else {
         return Ok(true);
@@ -187,7 +188,8 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Copies a file without its trailing zeros, since journals are preallocated to 64 MiB.
+/// Copies a journal file without its trailing zeros. fjall preallocates journals to 64 MiB, so the
+/// zeros can be most of the file.
 fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
     let mut source = File::open(from).context("opening", from)?;
     let mut target = File::create(to).context("creating", to)?;
@@ -214,8 +216,8 @@ fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageErro
     target.set_len(used).context("writing", to)
 }
 
-/// Returns the length in bytes of the longest prefix of the saved journal that fjall can open, or
-/// `None` if the whole journal opens.
+/// Finds the longest prefix of the journal's backup copy that fjall can open, and returns its
+/// length in bytes. Returns `None` if the whole journal opens.
 fn longest_prefix(node_dir: &NodeDir) -> Result<Option<u64>, StorageError> {
     remove_if_exists(&node_dir.scratch, |path| fs::remove_dir_all(path))?;
     drop(Database::create(&node_dir.scratch)?);
@@ -256,9 +258,9 @@ fn replace_by_prefix(from: &Path, to: &Path, length: u64) -> Result<(), StorageE
 
 /// Handles stray files that other programs have left in a database's directory.
 ///
-/// fjall fails on unexpected file names with the same errors as on corruption, so these are handled
-/// before it opens the database. Known junk files are deleted. Any other name that would make fjall
-/// fail stops the node with an error that names the file.
+/// fjall reports an unexpected file name with the same errors as corruption, so this must run
+/// before fjall opens the database. Known junk files are deleted. If any other file would make
+/// fjall fail, the node stops with an error that names the file.
 fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
     let is_number = |name: &str| name.parse::<u64>().is_ok();
     let is_journal = |name: &str| Path::new(name).extension().is_some_and(|found| found.eq_ignore_ascii_case("jnl"));
@@ -271,7 +273,8 @@ fn remove_stray_files(database: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Checks each entry of a directory with `is_harmless(name, is_file)`. Returns the subdirectories.
+/// Deletes known junk files from `directory`, and fails on any other unexpected entry. Entries that
+/// pass `is_harmless(name, is_file)` are left alone. Returns the subdirectories.
 fn remove_strays_in(directory: &Path, is_harmless: impl Fn(&str, bool) -> bool) -> Result<Vec<PathBuf>, StorageError> {
     let mut subdirectories = Vec::new();
     if !directory.is_dir() {

@@ -7,18 +7,20 @@
 use std::io;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-/// The OS error code of the latest worker failure in this process, or 0 if there is none.
+/// The OS error code of the latest failure of a fjall background worker in this process, or 0 if
+/// there is none.
 static CODE: AtomicI32 = AtomicI32::new(0);
 
-/// Records a logged error if it reports a crash of fjall's worker.
-pub fn record(target: &str, message: &str) {
+/// Inspects a logged error message. If it reports that fjall's background worker crashed, remembers
+/// the OS error code.
+pub(crate) fn record(target: &str, message: &str) {
     if target == "fjall::worker_pool" && message.contains("crashed") {
         let code = message.split_once("Os { code: ").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
         CODE.store(code.unwrap_or(0), Ordering::Release);
     }
 }
 
-/// Returns the latest worker failure, if it was an OS error.
+/// Returns the latest failure of fjall's background worker, if it was an OS error.
 pub(super) fn newest() -> Option<io::Error> {
     let code = CODE.load(Ordering::Acquire);
     (code != 0).then(|| io::Error::from_raw_os_error(code))

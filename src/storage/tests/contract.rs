@@ -150,7 +150,8 @@ fn injected_error_poisons_store(fixture: &dyn Fixture) {
     assert!(store.end_quarantine().is_err());
 }
 
-/// A node that disagrees with its peers about the membership could elect a second leader.
+/// Opening a store with a different membership must fail. Nodes that disagree about the membership
+/// could elect two leaders.
 fn different_membership_is_rejected(fixture: &dyn Fixture) {
     drop(fixture.open());
     for members in [&[1][..], &[1, 2], &[1, 2, 4], &[1, 2, 3, 4]] {
@@ -401,7 +402,7 @@ impl Snapshots for Unverified {
 
 #[test]
 #[should_panic(expected = "random ID")]
-fn store_with_fixed_id_fails_contract_tests() {
+fn store_with_non_random_id_fails_contract_tests() {
     contract::check(MemoryDisk::new, |disk, identity| Ok(Flawed(disk.open(identity)?, Some(7))));
 }
 

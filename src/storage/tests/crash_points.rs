@@ -58,7 +58,8 @@ fn term_and_vote_update_is_atomic_across_crashes() {
     let states = fence_history(&files, false);
     let mut tried = 0;
     for steps in 0..=files.steps() {
-        // The last record that was acknowledged by this step, and the one being written.
+        // After `steps` file operations, a crash may leave either the last acknowledged record or
+        // the one being written.
         let acknowledged = states.iter().rev().find(|(done, _)| *done <= steps).map(|(_, record)| record);
         let pending = states.iter().find(|(done, _)| *done > steps).map(|(_, record)| record);
         for crashed in files.crashes(steps) {
@@ -71,7 +72,8 @@ fn term_and_vote_update_is_atomic_across_crashes() {
                     for again in crashed.crashes(crashed.steps()) {
                         assert_eq!(open_fence(&again).unwrap().record(), found);
                     }
-                    // A crash in the middle of the repair must not lose anything either.
+                    // Recovery repairs the file's outdated slot. A crash during that repair must
+                    // not lose anything either.
                     for repair in 0..crashed.steps() {
                         for again in crashed.crashes(repair) {
                             let found = open_fence(&again).unwrap().record().clone();
@@ -138,7 +140,8 @@ fn term_and_vote_file_tolerates_one_corrupt_slot() {
     let states = fence_history(&files, true);
     for (steps, acknowledged) in states {
         for crashed in files.crashes(steps) {
-            // Corrupt both the record and the zero padding after it.
+            // Corrupt each slot in two places: its record (offset 30) and its zero padding (offset
+            // 600).
             for (slot, at) in [(0, 30), (1, 30), (0, 600), (1, 600)] {
                 crashed.flip_bit(path(), slot * 4096 + at);
                 assert_eq!(open_fence(&crashed).unwrap().record(), &acknowledged);
@@ -184,8 +187,10 @@ fn acknowledged_position_after_crash_is_recent_and_within_log() {
     let files = RecordedFiles::default();
     let mut now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
-    // Each step adds a tuple: the number of file operations so far, the log's last index during the
-    // step, and the lowest acknowledged index that may be recovered after a later crash.
+    // Each step adds a tuple of:
+    // - The number of file operations so far.
+    // - The log's last index during the step.
+    // - The lowest index that the `mark` file may hold after any later crash.
     let mut history = vec![(files.steps(), 0, 0)];
     let mut durable = 0;
     let mut synced_at = now;
@@ -226,8 +231,8 @@ fn acknowledged_position_after_crash_is_recent_and_within_log() {
     for steps in 0..=files.steps() {
         let done: Vec<_> = history.iter().filter(|(at, ..)| *at <= steps).collect();
         let running = history.iter().find(|(at, ..)| *at > steps);
-        // The log is synced before its new end is recorded, so use the log's length from the step
-        // in progress.
+        // Each step syncs the log before it updates the `mark` file. If the crash interrupts a
+        // step, the log therefore already ends where that step leaves it.
         let log_end = running.or_else(|| done.last().copied()).map_or(0, |(_, end, _)| *end);
         let lowest_allowed =
             done.last().map(|(_, _, durable)| *durable).min(running.map(|(_, _, durable)| *durable).or(Some(u64::MAX)));
@@ -318,12 +323,13 @@ fn snapshot_write_is_atomic_across_crashes() {
             }
         }
     }
-    // Corruption after the write is detected too.
+    // Corruption that happens after the file was written is also detected.
     files.flip_bit(&only_file(&files, &dir), 99_999);
     assert!(matches!(snapshots.open(&meta), Err(StorageError::Corrupt { .. })));
 }
 
-/// A thread left over from before an in-process restart may still be writing the same snapshot.
+/// Two threads can write the same snapshot at once: after a node restarts within the same process,
+/// a thread from its previous run may still be writing.
 #[test]
 fn concurrent_snapshot_writers_do_not_interfere() {
     let body = vec![7_u8; 100_000];

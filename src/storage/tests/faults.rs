@@ -82,7 +82,7 @@ fn nth_request_rule_fails_exactly_one_disk_request() {
 }
 
 #[test]
-fn failed_sync_keeps_data_about_half_the_time() {
+fn data_survives_about_half_of_injected_sync_failures() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::PerMillion(250_000) }];
     let mut disk = disk(1, DiskRules { failures, ..DiskRules::default() });
     let outcomes: Vec<_> = (0..4_000).map(|_| disk.decide(DiskRequest::Sync)).collect();

@@ -148,8 +148,8 @@ fn reopen(files: &RecordedFiles, allowed: &[&FenceRecord]) -> Fence {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Recovery must use the newest intact copy of the term and vote, and must never go back to
-    /// before an acknowledged update.
+    /// Recovery must use the newest intact copy of the term and vote, and must never lose an
+    /// acknowledged update.
     #[test]
     fn vote_file_survives_crashes_and_one_corrupt_slot(steps in prop::collection::vec(step(), 1..14)) {
         mutants::activate_from_env();
@@ -192,8 +192,8 @@ proptest! {
                         prop_assert!(damage.is_some() && !done && cut != start);
                         return Ok(());
                     }
-                    // Skip the case where one slot is torn and the other reverts to old content,
-                    // which can't be detected.
+                    // If one slot is torn and the other reverts to old content, the store cannot
+                    // detect the loss. Skip that case.
                     if matches!(damage, Some(Damage::Stale { .. })) && allowed.len() > 1 {
                         return Ok(());
                     }
@@ -212,7 +212,7 @@ proptest! {
     }
 
     #[test]
-    fn two_corrupt_slots_are_reported_as_lost_vote(
+    fn vote_file_with_both_slots_corrupt_is_reported_as_lost_vote(
         at in prop::array::uniform2(any::<Choice>()),
         bytes in prop::array::uniform2(prop::collection::vec(1..=255_u8, 1..600)),
     ) {

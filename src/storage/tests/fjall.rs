@@ -79,7 +79,8 @@ fn torn_unsynced_journal_tail_loses_no_acknowledged_entries() {
         assert!(!copied.join("salvage.tmp").exists());
         assert_takes_a_thousand_writes(&copied, log.clone());
     }
-    // Flip a bit inside a value. fjall can never open this journal without truncation.
+    // Flip a bit inside an entry's command. fjall then cannot open the journal until it is
+    // truncated.
     let copied = root.path().join("flip");
     copy(&crashed, &copied);
     let mut after = bytes.clone();
@@ -160,7 +161,7 @@ fn missing_database_file_is_harmless_or_quarantines_store() {
 /// Replaces a node's database with one from a diverged copy of the node. Every entry verifies and
 /// the log is long enough, but it isn't the log that the node acknowledged.
 #[test]
-fn log_differing_from_acknowledged_log_quarantines_store() {
+fn store_is_quarantined_if_log_differs_from_what_it_acknowledged() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let other = root.path().join("other");
@@ -189,7 +190,8 @@ fn store_is_quarantined_if_acknowledged_position_is_unreadable() {
     }
 }
 
-/// A bit flip anywhere in the synced journal must be harmless, repaired or quarantined.
+/// After a bit flip anywhere in the synced journal, the store must be unaffected, repair itself or
+/// enter quarantine.
 #[test]
 fn journal_bit_flip_never_causes_silent_data_loss() {
     let root = temp_root();
@@ -282,7 +284,7 @@ fn corrupt_snapshot_is_harmless_if_log_is_uncompacted() {
 }
 
 #[test]
-fn journal_truncated_before_snapshot_record_recovers_earlier_log() {
+fn store_recovers_pre_snapshot_log_if_journal_loses_snapshot_record() {
     let root = temp_root();
     let (dir, log) = with_snapshot(root.path(), 10);
     let bytes = journal_bytes(&dir);

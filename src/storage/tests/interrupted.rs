@@ -1,6 +1,7 @@
 //! Interrupts the on-disk store after each file operation, while opening and during every kind of
-//! write. Recovery must yield the acknowledged writes, plus at most the write in progress. A
-//! quarantine would mean that the store writes in the wrong order.
+//! write. Recovery must yield the acknowledged writes, plus at most the write in progress. An
+//! interruption must never look like data loss: if it causes a quarantine, the store writes its
+//! files in the wrong order.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -152,7 +153,8 @@ fn interrupted_write_leaves_log_intact() {
     }
 }
 
-/// Interrupts the opening of a populated directory, and of one whose database is lost.
+/// Interrupts the store while it is opening. This is tested both with an intact database and with a
+/// deleted one.
 #[test]
 fn store_recovers_same_state_after_interrupted_open() {
     let root = temp_root();
@@ -191,7 +193,8 @@ fn ending_quarantine_is_atomic() {
         fs::remove_dir_all(dir.join("db")).unwrap();
         let budget = Budget::unlimited();
         let mut store = open_with(&dir, &budget).unwrap();
-        // The leader may restore a shorter log, since uncommitted entries are never restored.
+        // The log may be shorter after the quarantine than before, since the leader need not resend
+        // uncommitted entries.
         let mut log = Log::default();
         put(&mut store, &[log.append(2, 3, 10)]);
         budget.remaining.store(changes, Ordering::Relaxed);

@@ -111,7 +111,7 @@ fn peers_file_update_is_atomic_and_durable() {
             let found = open(&disk).unwrap().list();
             assert!(allowed.contains(&found), "after {steps} steps: {found:?}");
         }
-        // A list that was read after a process crash must also survive a later power failure.
+        // Once a restarted process has read the peer list, that list must survive a power failure.
         let restarted = files.process_crash(steps);
         let found = open(&restarted).unwrap().list();
         for disk in restarted.crashes(restarted.steps()) {

@@ -54,7 +54,8 @@ struct WriteGroup {
     writes: Vec<Persist>,
     /// The expected log after each write.
     logs: Vec<Log>,
-    /// Local snapshot bodies to write before the batch that refers to them.
+    /// The bodies of snapshots that the node took itself. They must be written before `writes`,
+    /// which refer to them.
     bodies: Vec<(LogPosition, Vec<u8>)>,
     /// The simulated time that passes before the batch.
     pause: Duration,
@@ -72,8 +73,8 @@ struct History {
     /// Pairs `(steps, i)`: after `steps` disk operations, the writes up to `logs[i]` had been
     /// acknowledged.
     acknowledgments: Vec<(usize, usize)>,
-    /// The number of disk operations at each point where a write was fully complete, including the
-    /// work that the store does after the acknowledgment.
+    /// The times, counted in disk operations, at which writes settled. A write has settled once the
+    /// store has also finished the work that follows the acknowledgment.
     settled: Vec<usize>,
     epoch: Epoch,
 }
@@ -90,7 +91,8 @@ impl History {
         (promised..=requested).any(|at| {
             let log = &self.logs[at];
             let is_log = (found.base, &found.entries, &found.snapshot) == (log.base, &log.entries, &log.snapshot);
-            // The term and vote are written first, so they may be ahead of the log.
+            // The term and vote are written before the entries, so they may come from a later write
+            // than the recovered log does.
             is_log && self.logs[at..=requested].iter().any(|later| later.hard_state == found.hard_state)
         })
     }
@@ -267,8 +269,8 @@ struct Stats {
     flipped_bits: u64,
     detected: u64,
     harmless: u64,
-    /// The number of quarantined disks that knew their last acknowledged position exactly.
-    /// `inexact` counts the other quarantined disks.
+    /// The number of recoveries that ended in quarantine with the last acknowledged position known
+    /// exactly. `inexact` counts the other quarantines.
     exact: u64,
     inexact: u64,
 }
@@ -285,7 +287,7 @@ impl Disk {
         self.open(&files.copy()).and_then(|mut store| store.load()).map(|loaded| loaded.recovered)
     }
 
-    /// Opens the store and performs one run of random writes, without crashing.
+    /// Simulates one run of a node: opens the store and performs random writes, without crashing.
     fn run_incarnation(&self, files: &RecordedFiles, rng: &mut Rng) -> History {
         let found = self.recover(files).expect("the previous incarnation should leave a valid disk");
         let mut log = recovered_log(&found, 0);
@@ -348,9 +350,9 @@ impl Disk {
         crashed_disk.unwrap()
     }
 
-    /// Flips a bit on a crashed disk, and checks the last acknowledged position if the store
-    /// reports one. That position must be at least `acknowledged`, and must survive further writes
-    /// and crashes.
+    /// Flips a bit on a crashed disk and recovers the store. A quarantined store may then report
+    /// the last position that it acknowledged. If so, checks that the position is at least
+    /// `acknowledged`, and that it survives further writes and crashes.
     fn check_acknowledged_position(&mut self, crashed_disk: &RecordedFiles, acknowledged: LogPosition, rng: &mut Rng) {
         let files = crashed_disk.copy();
         files.flip_random_bit(rng);
@@ -379,8 +381,8 @@ impl Disk {
         }
     }
 
-    /// Checks that single bit flips are detected or harmless. The flips are applied to the disk as
-    /// a process crash would leave it after each fully completed write.
+    /// Checks that single bit flips are either detected or harmless. Simulates a process crash
+    /// after each fully completed write, and flips bits on the resulting disk.
     fn check_bit_flips(&mut self, files: &RecordedFiles, history: &History, rng: &mut Rng) {
         for &steps in &history.settled {
             self.check_acknowledged_position(&files.process_crash(steps), history.acknowledged(steps), rng);
@@ -400,7 +402,7 @@ impl Disk {
                         );
                     }
                     Ok(_) | Err(StorageError::Corrupt { .. } | StorageError::Amnesia { .. }) => {
-                        self.stats.detected += 1
+                        self.stats.detected += 1;
                     }
                     Err(error) => panic!("byte {at} of {path}: {error}"),
                 }

@@ -61,8 +61,8 @@ fn large_store(root: &Path) -> (PathBuf, Log) {
     (dir, log)
 }
 
-/// Flips one bit in a file selected by `filter` and reopens the store, `count` times. Returns how
-/// often each outcome occurred.
+/// Runs `count` trials. Each flips one bit in a file selected by `filter`, and reopens the store.
+/// Returns how often each outcome occurred.
 fn flip_bits(template: &Path, log: &Log, count: u64, seed: u64, filter: impl Fn(&Path) -> bool) -> Outcomes {
     let files: Vec<_> = tree(template)
         .into_iter()
@@ -166,8 +166,8 @@ fn run(count: u64) {
     assert!(found.quarantined > 0, "{found:?}");
 }
 
-/// `RAFT_TUI_ROT` sets the number of bit flips per group of files. fjall's table files get a
-/// quarter of that number.
+/// The `RAFT_TUI_ROT` environment variable sets the number of bit flips for each kind of file.
+/// fjall's table files get a quarter of that number.
 #[test]
 fn bit_flips_in_store_never_cause_silent_data_loss() {
     mutants::activate_from_env();

@@ -45,8 +45,8 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>) {
         while connections.try_join_next().is_some() {}
         let handshake = shared.handshakes.admit(from.ip());
         connections.spawn(serve(Arc::clone(&shared), Arc::clone(&local), wire, from, handshake));
-        // Yield so that the new task can read the peer's hello before newer connections evict its
-        // handshake.
+        // Yield so that the spawned task can read the peer's hello. Otherwise a burst of new
+        // connections could evict this handshake before it has run.
         yield_now().await;
     }
 }
@@ -112,8 +112,8 @@ async fn accept_handshake(
     match &accepted {
         Ok(negotiated) => shared.on_accepted_by(&negotiated.peer).await,
         Err((HandshakeError::RefusedThere(refusal), Some(peer))) if refusal.is_about_store() => {
-            // Act on the peer's refusal only if it cannot be a replay. With TLS, the verified
-            // certificate proves that. Without TLS, the peer must echo our nonce.
+            // Act on the peer's refusal only if it is not a replay of an old one. TLS rules out
+            // replays. Without TLS, the peer must echo our nonce.
             if shared.spec.tls.is_some() || reader.next().await.is_ok_and(|proof| proof == Some(echo)) {
                 shared.on_refused_by(*peer, *refusal).await;
             }
@@ -206,7 +206,8 @@ async fn read_frames(
         if shared.exclusion.is_active() || !shared.delay_line.lock().admits(&envelope) {
             continue;
         }
-        // Holding this borrow keeps a newer connection from taking over during delivery.
+        // `borrow` locks the id of the peer's newest connection. Hold the lock until the message is
+        // delivered, so that this connection cannot be replaced in the meantime.
         let newest = peer.inbound.borrow();
         if *newest != connection_id {
             return REPLACED.to_owned();

@@ -47,27 +47,29 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 
 const TLS_MISMATCH_ADVICE: &str = "pass --tls-ca, --tls-cert and --tls-key to all nodes or to none";
 
-/// The approximate maximum size of one write. Pings can be sent between two batches.
+/// The approximate maximum size of a batch of messages written to the socket. The limit keeps a
+/// long queue from delaying pings, which are sent between batches.
 const BATCH_BYTES: u64 = 1 << 20;
 
 /// A frame that the connecting side sends after the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant, reason = "nearly all are messages")]
-pub enum PeerFrame {
+pub(crate) enum PeerFrame {
     /// A Raft message.
     Message(Envelope),
     /// Asks for a [`Pong`] with the same number.
     Ping(u64),
-    /// The `host:port` at which the sender reaches each of its peers. Added in version 3.
+    /// The `host:port` at which the sender reaches each of its peers. Added in peer protocol
+    /// version 3.
     Addresses(Vec<(NodeId, String)>),
-    /// A probe that measures the link. Added in version 6.
+    /// A probe that measures the link. Added in peer protocol version 6.
     Probe(Probe),
 }
 
 /// The reply to [`PeerFrame::Ping`]. After the handshake, the accepting side of a connection sends
 /// only this frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pong(pub u64);
+pub(crate) struct Pong(pub u64);
 
 /// How a connection, or the attempt to make one, ended.
 enum Disconnect {
@@ -79,7 +81,8 @@ enum Disconnect {
     /// The handshake was refused by this node or by the peer.
     Refused {
         problem: Problem,
-        /// The peer is not at this address, so another address may work.
+        /// Whether the address led to a server other than the peer. If so, another address may
+        /// work.
         is_misdirected: bool,
     },
 }
@@ -186,7 +189,8 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
     loop {
         let Connection { peer_address, mut reader, mut writer, negotiated } = connection;
         let mut restarts = peer.restarts.subscribe();
-        // The peer may have restarted and connected to this node since the handshake.
+        // The peer may have restarted since this handshake. If its new process has already
+        // connected to this node, drop this connection to the old one.
         if !peer.is_current(&negotiated.peer) {
             return Disconnect::Failed(format!("{} restarted during the handshake", peer.id));
         }
@@ -304,7 +308,7 @@ async fn dial(
             shared.on_accepted_by(&connection.negotiated.peer).await;
         }
         Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => {
-            shared.roster.record_reached(*here, peer_address)
+            shared.roster.record_reached(*here, peer_address);
         }
         Err(HandshakeError::RefusedThere(refusal)) => shared.on_refused_by(peer.id, *refusal).await,
         Err(_) => {}
@@ -352,7 +356,8 @@ async fn write_queue(shared: &Shared, peer: &Peer, epoch: Epoch, version: u16, m
         let mut probes = peer.send_queue.take_probes();
         probes.retain(|_| version >= PROBES_SINCE);
         let corrupted = peer.send_queue.take_corrupted().filter(|envelope| envelope.epoch == epoch);
-        // Each write wakes the peer, so send a ping early if it can share a write with probes.
+        // If probes are about to be sent, send the next ping with them, up to half an interval
+        // early. A separate socket write would wake the peer a second time.
         let is_ping_due =
             Instant::now() + if probes.is_empty() { Duration::ZERO } else { PING_INTERVAL / 2 } >= ping_at;
         if batch.is_empty() && probes.is_empty() && corrupted.is_none() && !is_ping_due {

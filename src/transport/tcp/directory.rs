@@ -107,7 +107,8 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// Returns the distinct addresses, in the order in which to try them.
+    /// Returns the addresses in the order in which to dial them, without duplicates: `first`, the
+    /// configured address, the fallbacks, then `last`.
     pub(crate) fn candidates(&self, first: Option<&String>, last: Option<&String>) -> Vec<String> {
         let configured = self.configured.as_ref().map(|configured| &configured.address);
         let mut candidates: Vec<String> = Vec::new();

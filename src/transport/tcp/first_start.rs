@@ -15,7 +15,7 @@ pub(crate) struct FirstStart<'a> {
     founders: Vec<NodeId>,
     /// Whether another founding member is running and has never seen this node.
     is_expected: bool,
-    /// A node outside the initial member list that has connected to this node. It must have joined
+    /// A node that has connected to this one but is not among the `founders`. It must have joined
     /// after the cluster was bootstrapped.
     later_member: Option<NodeId>,
 }
@@ -30,8 +30,9 @@ impl<'a> FirstStart<'a> {
     pub(crate) fn on_reply(&mut self, peer: NodeId, reply: &BootstrapReply) -> Result<(), NodeId> {
         match *reply {
             BootstrapReply::Remembered => Err(peer),
-            // The peer's cluster has the same name but a different id, so it was recovered or
-            // restored without this node.
+            // The peer's cluster has the expected name but a different id. Recovery and restore
+            // both assign a new id, so the cluster already exists and was rebuilt without this
+            // node.
             BootstrapReply::New { cluster }
                 if cluster >> 1 != self.cluster >> 1 && cluster_id::has_name(cluster, self.name) =>
             {

@@ -32,20 +32,20 @@ pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 pub const VERSIONS: (u16, u16) = (1, PROBES_SINCE);
 
 /// The first peer protocol version with link probes. This version did not change the log format.
-pub const PROBES_SINCE: u16 = VERSION + 1;
+pub(crate) const PROBES_SINCE: u16 = VERSION + 1;
 
 /// Longest frame of a handshake, in bytes.
 pub const HELLO_BYTES_MAX: usize = 1024;
 
 /// Longest control address, in bytes.
-pub const CONTROL_BYTES_MAX: usize = 255;
+pub(crate) const CONTROL_BYTES_MAX: usize = 255;
 
 /// The identity that a node claims in a handshake. Both sides send one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerHello {
     /// Always [`MAGIC`].
     pub magic: [u8; 8],
-    /// The oldest and the newest version that the sender supports.
+    /// The oldest and the newest peer protocol version that the sender supports.
     pub versions: (u16, u16),
     pub cluster: u128,
     /// The id of the sending node.
@@ -70,25 +70,22 @@ pub struct PeerHello {
 
 impl PeerHello {
     /// Returns the epoch and boot id, which identify the current run of the sender.
-    #[must_use]
-    pub const fn incarnation(&self) -> Incarnation {
+    pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation { epoch: self.epoch, boot: self.boot }
     }
 
     /// Whether this hello only requests the cluster id, as a new node does before it joins.
-    #[must_use]
-    pub const fn is_cluster_id_request(&self) -> bool {
+    pub(crate) const fn is_cluster_id_request(&self) -> bool {
         self.cluster == 0 && self.to.0 == 0
     }
 
     /// Whether the sender is about to bootstrap, and is asking if its node id has been seen before.
-    #[must_use]
-    pub const fn is_bootstrap_check(&self) -> bool {
+    pub(crate) const fn is_bootstrap_check(&self) -> bool {
         self.is_cluster_id_request() && self.boot == 1
     }
 
-    /// Reduces this hello to the fields that a joining node may see: the cluster id and the node
-    /// ids.
+    /// Strips this hello down to the cluster id and the node ids. A joining node is not allowed to
+    /// see the other fields.
     fn into_introduction(self) -> Self {
         Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, metadata: Bytes::new(), ..self }
     }
@@ -96,7 +93,7 @@ impl PeerHello {
 
 /// The acceptor's answer to a [`PeerHello`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HelloReply {
+pub(crate) enum HelloReply {
     /// The accepting node found the hello valid, and replies with its own identity.
     Hello {
         /// The negotiated protocol version.
@@ -111,7 +108,7 @@ pub enum HelloReply {
 
 /// The dialer's answer to a [`HelloReply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NonceProof {
+pub(crate) enum NonceProof {
     /// Echoes the acceptor's nonce, which proves that the handshake is not a replay.
     Echo(u128),
     /// The dialer refuses the acceptor.
@@ -120,7 +117,7 @@ pub enum NonceProof {
 
 /// The acceptor's final handshake message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HandshakeEnd {
+pub(crate) enum HandshakeEnd {
     /// The handshake succeeded, and the dialer may send Raft messages.
     Welcome,
     /// The acceptor refuses the dialer.
@@ -132,23 +129,24 @@ pub enum HandshakeEnd {
 pub enum PeerRefusal {
     /// The other side does not speak this protocol.
     NotAPeer,
-    /// The two sides have no version in common.
+    /// The two sides have no protocol version in common.
     Version {
         /// The oldest and the newest protocol version that the refusing side supports.
         supported: (u16, u16),
     },
     /// The other side belongs to another cluster.
     Cluster,
-    /// One side is not the node that the other side expected at this address.
+    /// The dialed address belongs to a different node than the dialer expected.
     WrongNode {
         /// The node that actually responded at the dialed address.
         here: NodeId,
     },
     /// The other side is not a member of the cluster.
     NotAMember,
-    /// The certificate belongs to another node.
+    /// The refused node presented a TLS certificate that was issued for a different node.
     Certificate,
-    /// The echoed nonce is wrong, so the handshake was recorded on another connection.
+    /// The other side echoed the wrong nonce. This indicates a replay of a handshake from another
+    /// connection.
     Replayed,
     /// The other side's store id has changed, so its data directory was wiped or replaced.
     Store,
@@ -159,7 +157,7 @@ pub enum PeerRefusal {
     },
     /// Two processes are running as the same node, on copies of one data directory.
     Duplicate,
-    /// The refusing side cannot save the other side's store id.
+    /// The refusing node could not save the refused node's store id to disk.
     NotRemembered,
     /// The dialing node is about to bootstrap, but the accepting node has already seen that node
     /// id.
@@ -169,8 +167,7 @@ pub enum PeerRefusal {
 impl PeerRefusal {
     /// Whether the refused node may have lost votes or entries, because its store was replaced or
     /// is an older copy.
-    #[must_use]
-    pub const fn is_about_store(self) -> bool {
+    pub(crate) const fn is_about_store(self) -> bool {
         matches!(self, Self::Store | Self::StartedBefore | Self::OldEpoch { .. })
     }
 
@@ -192,8 +189,7 @@ impl PeerRefusal {
     }
 
     /// Explains why this node refused `peer` at `address`, and what to do.
-    #[must_use]
-    pub fn explain_refused_peer(self, peer: NodeId, address: &str) -> String {
+    pub(crate) fn explain_refused_peer(self, peer: NodeId, address: &str) -> String {
         let peer_at_address = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => format!("{address} does not speak the peer protocol: check --peers for {peer}"),
@@ -239,8 +235,7 @@ impl PeerRefusal {
     }
 
     /// Explains why `peer` at `address` refused this node, and what to do.
-    #[must_use]
-    pub fn explain_refused_by_peer(self, peer: NodeId, address: &str) -> String {
+    pub(crate) fn explain_refused_by_peer(self, peer: NodeId, address: &str) -> String {
         let peer_at_address = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => {
@@ -303,7 +298,7 @@ pub enum HandshakeError {
     /// This node refused the peer, which belongs to the cluster with this id.
     #[error("refused by this node: the peer belongs to another cluster")]
     OtherCluster(u128),
-    /// The other side only requested the cluster id, which was sent.
+    /// The other side only wanted the cluster id, and this node has sent it.
     #[error("the other side requested the cluster id")]
     Introduced,
     /// The peer refused this node.
@@ -318,13 +313,12 @@ pub struct Negotiated {
     pub peer: PeerHello,
     /// The negotiated protocol version.
     pub version: u16,
-    /// The seed of the checksums of all later frames.
+    /// The checksum seed for all frames after the handshake.
     pub seed: u64,
 }
 
 /// Returns the newest protocol version in both ranges, if they overlap.
-#[must_use]
-pub fn common_version(ours: (u16, u16), theirs: (u16, u16)) -> Option<u16> {
+pub(crate) fn common_version(ours: (u16, u16), theirs: (u16, u16)) -> Option<u16> {
     let newest = ours.1.min(theirs.1);
     (newest >= ours.0.max(theirs.0)).then_some(newest)
 }
@@ -337,7 +331,8 @@ fn is_valid_control_address(control: &str) -> bool {
     control.len() <= CONTROL_BYTES_MAX && control.is_ascii() && is_safe(control)
 }
 
-/// Checks protocol and version.
+/// Checks that `theirs` is a well-formed peer hello, and returns the newest protocol version that
+/// both sides support.
 fn check_version(ours: &PeerHello, theirs: &PeerHello) -> Result<u16, PeerRefusal> {
     if theirs.magic != MAGIC || !is_valid_control_address(&theirs.control) {
         return Err(PeerRefusal::NotAPeer);
@@ -382,9 +377,11 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     if let Err(refusal) = checked {
         writer.send(&NonceProof::Refused(refusal)).await?;
         if refusal.is_about_store() {
-            // The peer stops serving when its data directory is rejected, so it needs proof that
-            // the refusal is not a replay. Echo its nonce as that proof. Ignore send errors,
-            // because an older release may already have closed the connection.
+            // This refusal rejects the peer's data directory, which makes the peer stop serving.
+            // The peer therefore needs proof that the refusal is not a replay, so echo its nonce.
+            //
+            // Ignore send errors. A peer that runs an older release may already have closed the
+            // connection.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));
@@ -399,7 +396,7 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
 /// Runs the acceptor's side of the handshake. `check` validates the dialer's hello before it is
 /// authenticated. Once the dialer has echoed the nonce, `identify` compares the dialer's identity
 /// with the recorded one. An error includes the node id that the dialer claimed, if any.
-pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
+pub(crate) async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
     ours: PeerHello,
@@ -409,7 +406,8 @@ pub async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     let anonymous = |error: FrameError| (HandshakeError::from(error), None);
     let theirs = match reader.next::<PeerHello>().await {
         Err(FrameError::Tls) => {
-            // Any non-TLS reply shows the dialer that this node does not use TLS.
+            // The dialer uses TLS, but this node does not. Send a plaintext reply so that the
+            // dialer can detect the mismatch. The content does not matter.
             let _ = writer.send(&HelloReply::Refused(PeerRefusal::NotAPeer)).await;
             return Err(anonymous(FrameError::Tls));
         }

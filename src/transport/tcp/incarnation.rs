@@ -21,7 +21,8 @@ use crate::util::mutants::mutant;
 pub(super) struct PeerIdentity {
     store: Option<u128>,
     newest: Option<Incarnation>,
-    /// A second process that was seen running with this peer's identity at the same time.
+    /// A second process that claimed this peer's identity while the first was still running, if
+    /// any.
     duplicate: Option<Incarnation>,
 }
 
@@ -94,12 +95,12 @@ impl PeerIdentity {
 /// real connection.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
-pub struct PeerStoreRecord(PeerIdentity);
+pub(crate) struct PeerStoreRecord(PeerIdentity);
 
 impl PeerStoreRecord {
     /// Checks a connecting node's store id and its recent runs. The last item of `incarnations` is
     /// the current run.
-    pub fn check(&mut self, store: u128, incarnations: &[Incarnation]) -> Result<(), PeerRefusal> {
+    pub(crate) fn check(&mut self, store: u128, incarnations: &[Incarnation]) -> Result<(), PeerRefusal> {
         let current = incarnations.last().ok_or(PeerRefusal::NotAPeer)?;
         let hello = PeerHello {
             magic: MAGIC,
@@ -125,9 +126,8 @@ impl PeerStoreRecord {
         }
     }
 
-    /// Returns the latest start of the peer that this node has seen.
-    #[must_use]
-    pub const fn newest(&self) -> Option<Incarnation> {
+    /// Returns the newest known run of the peer's process.
+    pub(crate) const fn newest(&self) -> Option<Incarnation> {
         self.0.newest
     }
 }

@@ -24,7 +24,7 @@ use crate::util::text::sanitize_str;
 
 /// The reason that a new node could not obtain the cluster id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ClusterIdError {
+pub(crate) enum ClusterIdError {
     /// The member did not respond. A retry may succeed.
     #[error("{0}")]
     NoAnswer(String),
@@ -51,7 +51,7 @@ fn request(node: NodeId, nonce: u128) -> PeerHello {
 }
 
 /// Requests the cluster id from the member at `address`. `node` is the id of the joining node.
-pub async fn request_cluster_id(
+pub(crate) async fn request_cluster_id(
     net: &dyn Net,
     tls: Option<&Tls>,
     node: NodeId,
@@ -108,19 +108,25 @@ async fn exchange(
     answer.await
 }
 
-/// How long a node waits for connections from an existing cluster before it bootstraps a new one.
-/// Every running member redials an unreachable peer within this time.
-pub const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
+/// How long a node listens for incoming connections before it bootstraps a new cluster. If the
+/// cluster already exists, each running member will dial this node within that time.
+pub(crate) const LISTEN_FOR_MEMBERS: Duration = RETRY_MAX.saturating_add(Duration::from_secs(1));
 
-/// A member's reply when a node asks, before bootstrapping, whether the member has seen it before.
-pub enum BootstrapReply {
+/// Before bootstrapping, a node asks the other members whether they have ever seen it. This is a
+/// member's reply.
+pub(crate) enum BootstrapReply {
     New { cluster: u128 },
     Remembered,
 }
 
 /// Asks the member at `address` whether it has seen `node` before. Returns `None` if the member
 /// does not respond, or its release does not support the request.
-pub async fn check_bootstrap(net: &dyn Net, tls: Option<&Tls>, node: NodeId, address: &str) -> Option<BootstrapReply> {
+pub(crate) async fn check_bootstrap(
+    net: &dyn Net,
+    tls: Option<&Tls>,
+    node: NodeId,
+    address: &str,
+) -> Option<BootstrapReply> {
     match exchange(net, tls, PeerHello { boot: 1, ..request(node, random::id()) }, address).await.ok()? {
         Ok(cluster) => Some(BootstrapReply::New { cluster }),
         Err(HandshakeError::RefusedThere(PeerRefusal::StartedBefore)) => Some(BootstrapReply::Remembered),
@@ -129,7 +135,7 @@ pub async fn check_bootstrap(net: &dyn Net, tls: Option<&Tls>, node: NodeId, add
 }
 
 /// Reads the hello on an accepted connection, and returns the sender's node id and cluster id.
-pub async fn caller(wire: Wire, tls: Option<&Tls>) -> Option<(NodeId, u128)> {
+pub(crate) async fn caller(wire: Wire, tls: Option<&Tls>) -> Option<(NodeId, u128)> {
     let read = async {
         let wire = match tls {
             Some(tls) => tls.accept_peer(wire).await.ok()?.0,

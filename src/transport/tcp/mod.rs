@@ -51,15 +51,19 @@ use refusals::Exclusion;
 use roster::Roster;
 
 pub use acceptor::HANDSHAKE_LIMITS;
-pub use dialer::{FRAME_BYTES_MAX, PeerFrame, Pong};
+pub use dialer::FRAME_BYTES_MAX;
+#[cfg(test)]
+pub(super) use dialer::{PeerFrame, Pong};
 pub(crate) use directory::Directory;
-pub use incarnation::PeerStoreRecord;
-pub use send_queue::{QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX};
+pub(crate) use incarnation::PeerStoreRecord;
+#[cfg(test)]
+pub(super) use send_queue::QUEUE_BYTES_MAX;
+pub(super) use send_queue::QUEUE_MESSAGES_MAX;
 
 /// The capacity of the node's inbox, in messages.
 const INBOX_CAPACITY: usize = 4_096;
-/// The maximum number of alarms about non-members. It is limited because any client can make up
-/// node ids.
+/// The maximum number of alarms about connections from non-members. Without a limit, a client could
+/// raise any number of alarms by making up node ids.
 const NON_MEMBERS_MAX: usize = 4;
 /// How long the alarm about a non-member's connection attempt lasts.
 const NON_MEMBER_ALARM_TTL: Duration = Duration::from_secs(100);
@@ -77,7 +81,8 @@ pub struct TcpSpec {
     /// The initial addresses of all members, including this node. A configuration in the log takes
     /// precedence.
     pub peers: BTreeMap<NodeId, String>,
-    /// The members' addresses from the previous run. Addresses that peers report take precedence.
+    /// The member addresses that this node knew before it restarted. They have lower priority than
+    /// addresses reported by peers.
     pub previous_addresses: BTreeMap<NodeId, String>,
     /// The addresses from `--join`. The node id behind each address is not known yet.
     pub seeds: Vec<String>,
@@ -108,11 +113,11 @@ pub struct KnownPeer {
     pub store: u128,
     /// The peer's control address.
     pub control: String,
-    /// The latest start of the peer that this node has seen, if any.
+    /// Identifies the newest run of the peer's process, if this node has seen any run.
     pub incarnation: Option<Incarnation>,
 }
 
-/// A record of the peers' store identities that survives restarts.
+/// Durable storage for the identities of a node's peers.
 pub trait KnownPeers: Send + Sync + 'static {
     /// Saves a peer's identity durably. Fails if the peer was saved earlier with a different store
     /// id. May block on disk.
@@ -258,14 +263,17 @@ struct Shared {
 }
 
 impl Shared {
-    /// Builds the metadata that this node sends in handshakes, given its recent runs.
+    /// Builds the metadata that this node sends in handshakes. `incarnations` lists the node's
+    /// recent starts.
     fn node_info(&self, incarnations: &[Incarnation]) -> NodeInfo {
         NodeInfo::new(incarnations, self.spec.settings.clone(), self.spec.release.clone())
     }
 
-    /// Whether an outgoing message may be sent. It must be addressed to a peer, and carry this
-    /// node's id and current epoch. Nothing is sent after `sender` was detached, or while this node
-    /// is excluded from the cluster.
+    /// Whether `envelope` may be sent. It must be addressed to a known peer, and carry this node's
+    /// id and current epoch.
+    ///
+    /// `sender` identifies the run of this node that produced the message. Nothing is sent once
+    /// that run is detached from the transport, or while this node is excluded from the cluster.
     fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
         let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
         let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
@@ -276,8 +284,8 @@ impl Shared {
         is_ours && !self.exclusion.is_active()
     }
 
-    /// Returns the peer that sent this verified hello from `host`. An unknown peer is added and
-    /// dialed.
+    /// Returns the peer that sent `hello`, which must already be verified. If the peer is unknown,
+    /// adds it and starts dialing it.
     fn get_or_add_peer(self: &Arc<Self>, hello: &PeerHello, host: &str) -> Arc<Peer> {
         let (peer, is_new) = self.roster.get_or_add_guest(hello.from);
         if is_new {
@@ -295,7 +303,8 @@ impl Shared {
         }
     }
 
-    /// Checks a verified hello from `host` against the identity on record, and updates the record.
+    /// Checks the identity in `hello` against the one saved for `peer`, and updates the saved
+    /// identity. The hello must already be authenticated. `host` is the host that it came from.
     async fn identify(self: &Arc<Self>, peer: &Peer, hello: &PeerHello, host: &str) -> Result<(), PeerRefusal> {
         let _guard = peer.identity_lock.lock().await;
         let is_new = peer.compare(hello)?;
@@ -306,7 +315,8 @@ impl Shared {
         // to avoid rewriting the record on disk.
         let previous = if is_new { None } else { peer.control() };
         let control = previous.unwrap_or_else(|| resolve_wildcard(&hello.control, host));
-        // Only members are saved, so that made-up node ids cannot fill the disk.
+        // Save a peer's identity only if it is a cluster member. Otherwise a client could fill the
+        // disk by making up node ids.
         if self.roster.is_member(peer.id) {
             let store = hello.store;
             let incarnation = Some(hello.incarnation());
@@ -367,8 +377,8 @@ impl Shared {
             return tracing::info!("sent the cluster id to a new node at {remote}");
         }
         let (node, refused_here, refusal) = match (claimed, error) {
-            // Leave this alarm to the dialing node, because only that node knows which of its
-            // addresses is wrong.
+            // The dialing node meant to reach a different node. Raise no alarm here, because only
+            // the dialing node knows which address is wrong.
             (_, HandshakeError::RefusedHere(PeerRefusal::WrongNode { .. })) => return,
             (Some(node), HandshakeError::OtherCluster(_)) => (node, true, &PeerRefusal::Cluster),
             (Some(node), HandshakeError::RefusedHere(refusal)) => (node, true, refusal),
@@ -391,8 +401,8 @@ impl Shared {
         if let Some(peer) = self.roster.get(node) {
             if !refused_here && refusal.is_about_store() && !self.exclusion.is_active() {
                 // The peer rejected this node's data directory, but the rejection could be a
-                // replay. Dial the peer to confirm it, because older releases authenticate a
-                // rejection only when they are dialed.
+                // replay. An older release proves that a rejection is fresh only on connections
+                // that it accepts. So dial the peer to confirm the rejection.
                 peer.dial_now.notify_one();
             }
             peer.record_refusal(
@@ -495,7 +505,7 @@ impl Peers {
 
     /// Updates the set of peers from the newest configuration in the node's log. Call this when the
     /// configuration changes, and about once a second so that removed members eventually expire.
-    pub fn apply_configuration(&self, configuration: &Configuration) {
+    pub(crate) fn apply_configuration(&self, configuration: &Configuration) {
         let shared = self.shared();
         self.require_version(configuration.version());
         let roster::Changes { added, removed, promoted } = shared.roster.apply_configuration(configuration);
@@ -507,8 +517,8 @@ impl Peers {
         }
         for record in promoted.iter().filter_map(|peer| peer.to_record()) {
             let shared = Arc::clone(shared);
-            // Errors can be ignored: a peer with a mismatched store id is refused at its next
-            // handshake.
+            // Ignore the result of saving the record. If the store id conflicts with the saved one,
+            // the peer is refused at its next handshake anyway.
             tokio::spawn(async move { shared.remember(record).await });
         }
     }
@@ -518,28 +528,25 @@ impl Peers {
         *lock(&self.shared().committed) = Some(configuration.clone());
     }
 
-    /// Refuses peers older than `version` from now on, because they could not read this node's log
-    /// or state.
-    pub fn require_version(&self, version: u16) {
+    /// From now on, refuses peers that do not support protocol version `version`. They could not
+    /// read this node's log or state.
+    pub(crate) fn require_version(&self, version: u16) {
         self.shared().oldest_version.fetch_max(version, Relaxed);
     }
 
     /// Returns the known addresses of the other members.
-    #[must_use]
-    pub fn addresses(&self) -> BTreeMap<NodeId, String> {
+    pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
         let roster = &self.shared().roster;
         roster.addresses().into_iter().filter(|(id, _)| roster.is_member(*id)).collect()
     }
 
     /// Returns the address at which a peer is dialed, if known.
-    #[must_use]
-    pub fn address_of(&self, peer: NodeId) -> Option<String> {
+    pub(crate) fn address_of(&self, peer: NodeId) -> Option<String> {
         self.shared().roster.get(peer).map(|peer| peer.address()).filter(|address| !address.is_empty())
     }
 
     /// Returns the log format version that each connected peer can read.
-    #[must_use]
-    pub fn versions(&self) -> BTreeMap<NodeId, u16> {
+    pub(crate) fn versions(&self) -> BTreeMap<NodeId, u16> {
         let peers = self.shared().roster.all();
         peers
             .iter()
@@ -555,7 +562,8 @@ impl Peers {
         self.detach();
         let shared = self.shared();
         let (inbox, incoming) = mpsc::channel(INBOX_CAPACITY);
-        // If the store has not recorded this start, generate a random boot id to identify it.
+        // Each start of the node is identified by a random boot id. Generate one, unless the store
+        // has already recorded one for this `epoch`.
         let mut incarnations = shared.spec.peer_records.incarnations();
         if incarnations.last().is_none_or(|last| last.epoch != epoch) {
             incarnations.push(Incarnation { epoch, boot: random::id() });
@@ -585,7 +593,7 @@ impl Peers {
     }
 
     /// Tells the peers why this node halted. Each peer raises an alarm until this node reconnects.
-    pub async fn announce_halt(&self, reason: &str, is_violation: bool) {
+    pub(crate) async fn announce_halt(&self, reason: &str, is_violation: bool) {
         let shared = self.shared();
         shared.halt.get_or_init(|| (reason.to_owned(), is_violation));
         let Some(local) = lock(&shared.local).clone() else { return };
@@ -595,13 +603,12 @@ impl Peers {
 
     /// Returns the alarm text if a peer has rejected this node's data directory, which excludes
     /// this node from the cluster.
-    #[must_use]
-    pub fn exclusion(&self) -> Option<String> {
+    pub(crate) fn exclusion(&self) -> Option<String> {
         self.shared().exclusion.alarm()
     }
 
     /// Closes all connections. Messages in flight are lost.
-    pub fn detach(&self) {
+    pub(crate) fn detach(&self) {
         let shared = self.shared();
         *lock(&shared.local) = None;
         *lock(&shared.tasks) = JoinSet::new();
@@ -612,26 +619,23 @@ impl Peers {
     }
 
     /// Returns the current fault rules.
-    #[must_use]
-    pub fn rules(&self) -> Rules {
+    pub(crate) fn rules(&self) -> Rules {
         self.shared().delay_line.lock().rules().clone()
     }
 
     /// Replaces the fault rules, for messages that are sent or received from now on.
-    pub fn set_rules(&self, rules: Rules) {
+    pub(crate) fn set_rules(&self, rules: Rules) {
         self.shared().delay_line.lock().set_rules(rules);
     }
 
     /// Returns and resets the counts of messages dropped by local fault rules, by sender, receiver
     /// and kind.
-    #[must_use]
-    pub fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
+    pub(crate) fn take_drops(&self) -> Vec<(NodeId, NodeId, MessageKind, u64)> {
         self.shared().delay_line.lock().take_drops()
     }
 
     /// Returns the link measurements for each peer that supports probes.
-    #[must_use]
-    pub fn link_measurements(&self) -> Vec<LinkMeasurements> {
+    pub(crate) fn link_measurements(&self) -> Vec<LinkMeasurements> {
         let now_us = self.shared().spec.clock.now().as_micros();
         let peers = self.shared().roster.all();
         let probed = peers.iter().filter(|peer| peer.supports_probes());
@@ -665,8 +669,7 @@ impl Peers {
     }
 
     /// Whether all peers that have completed a handshake use the same settings as this node.
-    #[must_use]
-    pub fn settings_agree(&self) -> bool {
+    pub(crate) fn settings_agree(&self) -> bool {
         let shared = self.shared();
         shared.roster.all().iter().all(|peer| peer.has_settings(&shared.spec.settings))
     }
@@ -678,8 +681,7 @@ impl Peers {
     }
 
     /// Returns all current alarms about peer connections, sorted and deduplicated.
-    #[must_use]
-    pub fn problems(&self) -> Vec<Problem> {
+    pub(crate) fn problems(&self) -> Vec<Problem> {
         let shared = self.shared();
         let ours = shared.node_info(&[]);
         // Removed members stay in the peer list for a while, but must not raise alarms.
@@ -688,8 +690,8 @@ impl Peers {
             shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
         let recent = non_members.iter().filter(|(.., raised_at)| raised_at.elapsed() < NON_MEMBER_ALARM_TTL);
-        // An intruder can claim any member's id, so attribute the alarm to this node rather than to
-        // that member.
+        // The node id in a refused connection may be forged. So attribute these alarms to this
+        // node, not to the claimed id.
         alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));
         drop(non_members);
         alarms.extend(self.exclusion().map(|text| Problem::local(AlarmKind::DataDirectory, text)));

@@ -1,8 +1,8 @@
-//! Optional node metadata, sent in [`PeerHello::metadata`](super::handshake::PeerHello::more).
+//! Optional node metadata, sent during the handshake in `PeerHello::metadata`.
 //!
-//! The encoding is a list of tagged parts, so that new versions can add parts. A reader skips any
-//! part that it does not know or cannot decode. No part is enough by itself to establish a peer's
-//! identity, and parts that would overflow the hello frame are omitted.
+//! The encoding is a list of tagged fields, so that new releases can add fields. A writer omits
+//! fields that would overflow the hello frame. A reader skips any field that it does not know or
+//! cannot decode. The metadata alone never establishes a peer's identity.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
 
-// The tags of the encoded parts. Never reuse a tag.
+// Each field of an encoded `NodeInfo` is identified by one of these tags. Never reuse a tag.
 const INCARNATIONS: u8 = 1;
 const SETTINGS: u8 = 2;
 const PROGRAM: u8 = 3;
@@ -21,13 +21,14 @@ const VIOLATION: u8 = 6;
 const HALTED: u8 = 7;
 const COMMITTED_MEMBERS: u8 = 8;
 
-/// The evidence of a safety violation is truncated to this many bytes.
+/// The description of a safety violation is truncated to this many bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
 
-/// The maximum length in bytes of a halt reason other than a safety violation.
+/// The maximum length of `NodeInfo::halted`, in bytes.
 const HALTED_BYTES_MAX: usize = 240;
 
-/// The maximum encoded size in bytes, chosen so that the longest hello still fits in its frame.
+/// The maximum size of an encoded `NodeInfo`, in bytes. It is small enough that a handshake hello
+/// containing it always fits in one frame.
 pub(crate) const BYTES_MAX: usize = 560;
 
 /// Identifies one start of a node in few bytes: the start count, and the low 32 bits of the random
@@ -43,16 +44,16 @@ impl ShortIncarnation {
 
 /// A node's claim to be a cluster member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Membership {
+pub(crate) struct Membership {
     /// The index of the newest configuration in the node's log, or zero for the initial members.
     pub index: Index,
     /// The node's peer address, as `host:port`.
     pub address: String,
 }
 
-/// The ids in a configuration, without its roles and addresses.
+/// The node ids of a configuration's members, without their roles and addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MemberIds {
+pub(crate) struct MemberIds {
     members: Vec<NodeId>,
     next_id: NodeId,
 }
@@ -69,21 +70,22 @@ impl MemberIds {
 
 /// The metadata that a node sends about itself in a handshake.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeInfo {
+pub(crate) struct NodeInfo {
     /// The node's most recent runs on its current store, oldest first.
     incarnations: Vec<ShortIncarnation>,
     /// Settings that should be the same on all nodes, by name.
     pub settings: Vec<(String, String)>,
     /// The node's raft-tui version.
     pub program: String,
-    /// The node's claim to membership. It is `None` for non-members, and for older releases.
+    /// The node's claim to be a cluster member. It is `None` if the node has never been a member,
+    /// or runs a release that does not send this field.
     pub membership: Option<Membership>,
     /// The address that the node's peer port is bound to, which may differ from the one in
     /// `membership`.
     pub listens: Option<String>,
-    /// The evidence, if the node has halted on a safety violation.
+    /// A description of the safety violation that halted the node, if any.
     pub violation: Option<String>,
-    /// The reason, if the node has halted for anything but a safety violation.
+    /// Why the node has halted, if it has. A safety violation is reported in `violation` instead.
     pub halted: Option<String>,
     /// The newest membership that the node knows to be committed.
     pub committed_members: Option<MemberIds>,
@@ -91,8 +93,7 @@ pub struct NodeInfo {
 
 impl NodeInfo {
     /// Creates the metadata of a node. `incarnations` must be ordered oldest first.
-    #[must_use]
-    pub fn new(incarnations: &[Incarnation], settings: Vec<(String, String)>, program: String) -> Self {
+    pub(crate) fn new(incarnations: &[Incarnation], settings: Vec<(String, String)>, program: String) -> Self {
         Self {
             incarnations: incarnations.iter().copied().map(ShortIncarnation::of).collect(),
             settings,
@@ -102,16 +103,14 @@ impl NodeInfo {
     }
 
     /// Returns a copy with the given membership.
-    #[must_use]
-    pub fn with_membership(&self, membership: Option<Membership>) -> Self {
+    pub(crate) fn with_membership(&self, membership: Option<Membership>) -> Self {
         Self { membership, ..self.clone() }
     }
 
-    /// Whether the sender's history of starts conflicts with `incarnation`, a start that was seen
-    /// earlier. A conflict (same epoch, different boot id) means that the data directory was
-    /// copied.
-    #[must_use]
-    pub fn contradicts(&self, incarnation: Incarnation) -> bool {
+    /// Whether this metadata lists a start with the same epoch as `incarnation` but a different
+    /// boot id. `incarnation` is a previously seen start of the same node. Such a conflict means
+    /// that the node's data directory was copied.
+    pub(crate) fn contradicts(&self, incarnation: Incarnation) -> bool {
         let recorded = ShortIncarnation::of(incarnation);
         self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == recorded.0 && *boot != recorded.1)
     }
@@ -128,10 +127,9 @@ impl NodeInfo {
         self.settings.iter().filter_map(differs).collect()
     }
 
-    /// Encodes the metadata for a hello. Parts are added in priority order, and skipped if they do
-    /// not fit.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
+    /// Encodes this metadata for the handshake's hello message. Fields are added in priority order.
+    /// A field that would exceed the size limit is skipped.
+    pub(crate) fn encode(&self) -> Bytes {
         let mut parts = Vec::new();
         let mut bytes = Vec::new();
         let violation =
@@ -161,8 +159,7 @@ impl NodeInfo {
     }
 
     /// Decodes the metadata of a hello, ignoring unknown and malformed parts.
-    #[must_use]
-    pub fn decode(more: &[u8]) -> Self {
+    pub(crate) fn decode(more: &[u8]) -> Self {
         let parts: Vec<(u8, Vec<u8>)> = codec::decode(more).unwrap_or_default();
         let mut info = Self::default();
         for (tag, part) in parts {
@@ -218,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn node_info_encoding_omits_oversized_parts() {
+    fn node_info_encoding_drops_settings_that_exceed_size_limit() {
         let incarnations: Vec<_> = (0..32).map(|epoch| incarnation(u64::MAX - epoch, u128::MAX)).collect();
         let info = NodeInfo::new(&incarnations, vec![("--x".repeat(100), "y".repeat(200))], "0.1.0".to_owned());
         let encoded = info.encode();

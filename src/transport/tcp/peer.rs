@@ -27,17 +27,18 @@ use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 
 /// How long the alarm about a refused connection lasts. A refused peer retries three times within
-/// this period, so the alarm stays active until the cause is fixed.
+/// this period, and each refusal renews the alarm. The alarm therefore stays active until the cause
+/// is fixed.
 const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
-/// If a peer can reach this node but cannot be dialed, an alarm is raised after this many failed
-/// attempts (about three seconds).
+/// The number of failed dials after which a one-way link raises an alarm (about three seconds). On
+/// such a link, the peer can connect to this node, but not the reverse.
 const ONE_WAY_DIALS: u32 = 5;
-/// The maximum number of refused-connection alarms per peer. It is limited because any client can
-/// cause such alarms.
+/// The maximum number of refused-connection alarms per peer. Any client can trigger such an alarm,
+/// so without a limit they could pile up.
 const REFUSED_MAX: usize = 4;
 
-/// After a peer appears to restart, this node listens this long for data from the peer's old
-/// process. A process that is still alive sends a ping every second.
+/// When a peer appears to have restarted, this node waits this long to see whether the old process
+/// is still alive. A live process pings every second, so it would be heard in time.
 const LIVENESS_TIMEOUT: Duration = Duration::from_millis(1_400);
 /// How long data from a process may keep arriving after that process has exited.
 const LATE_DATA_GRACE: Duration = Duration::from_millis(300);
@@ -84,14 +85,15 @@ struct Errors {
     /// Set if the configured address failed but a fallback address worked. Holds the configured
     /// address and an optional alarm text.
     bypassed: Option<(ConfiguredAddress, Option<String>)>,
-    /// The number of consecutive failed dials while the peer was connected to this node.
+    /// The number of consecutive failures to dial the peer while the peer's own connection to this
+    /// node was open.
     one_way_failures: u32,
     /// The most recent refused incoming handshake for each `RefusalKey`, oldest first.
     refused_inbound: VecDeque<(RefusalKey, Problem, Instant)>,
 }
 
-/// The key that groups similar refusals: the source address, whether this node refused, and the
-/// reason.
+/// Identifies a group of similar handshake refusals: `(source address, whether this node was the
+/// refusing side, reason)`.
 pub(super) type RefusalKey = (IpAddr, bool, Discriminant<PeerRefusal>);
 
 #[derive(Debug)]
@@ -171,7 +173,8 @@ impl Peer {
         self.route.borrow().candidates(reached_at.as_ref().filter(|_| is_bypassed), reached_at.as_ref())
     }
 
-    /// Sets the peer's addresses. An open connection is kept until a preferred address connects.
+    /// Sets the peer's addresses. An open connection stays in use until dialing a higher-priority
+    /// address succeeds.
     pub(super) fn set_route(&self, route: Route) {
         lock(&self.errors).bypassed.take_if(|(failed, _)| Some(&*failed) != route.configured.as_ref());
         let is_new = self.route.send_if_modified(|current| std::mem::replace(current, route) != *current);
@@ -180,9 +183,10 @@ impl Peer {
         }
     }
 
-    /// Records that the configured address failed while the peer is reachable at another address.
-    /// An outdated `--peers` entry raises an alarm only if a different server responds there, and
-    /// is otherwise just logged.
+    /// Records that the peer's configured address failed and that another address worked.
+    ///
+    /// This raises an alarm if the failed address comes from the Raft log, or if a different server
+    /// responds there. Otherwise it only logs a warning.
     pub(super) fn record_fallback_used(&self, configured: ConfiguredAddress, error: &str, is_misdirected: bool) {
         let advice = sanitize_str(&configured.advice(self.id, &self.address(), error));
         let bypassed = &mut lock(&self.errors).bypassed;
@@ -283,8 +287,8 @@ impl Peer {
         false
     }
 
-    /// Makes the sender of `hello` the peer's current process, and closes connections to earlier
-    /// ones.
+    /// Records that the peer has restarted, and that `hello` comes from its new process. Closes the
+    /// connections to its old process.
     pub(super) fn record_restart(&self, hello: &PeerHello) {
         let mut incarnation = lock(&self.incarnation);
         incarnation.replace(hello);
@@ -301,7 +305,8 @@ impl Peer {
         lock(&self.incarnation).compare(hello, true) == Comparison::Current
     }
 
-    /// Stores the peer's metadata, and tracks how long the peer has run its current version.
+    /// Stores the peer's metadata. Also tracks how long the peer has been running its current
+    /// raft-tui release.
     pub(super) fn set_info(&self, info: NodeInfo) {
         let mut stored = lock(&self.info);
         let since = stored.take().filter(|(previous, _)| previous.program == info.program).map(|(_, since)| since);
@@ -426,8 +431,9 @@ impl Peer {
             _ => {}
         }
         let recent = errors.refused_inbound.iter().filter(|(.., time)| time.elapsed() < REFUSAL_ALARM_TTL);
-        // The same refusal occurs on the incoming and the outgoing connection, and the two messages
-        // differ only in the address. Report it once.
+        // One refusal can show up on both the incoming and the outgoing connection. The two error
+        // texts then differ only in the address. Compare them without it, so that the refusal is
+        // reported once.
         let dialed = errors.last_dial.as_ref().and_then(|error| self.strip_peer_prefix(error.text()));
         let others = recent.filter(|(_, reason, _)| dialed.is_none() || self.strip_peer_prefix(&reason.text) != dialed);
         problems.extend(others.map(|(_, reason, _)| reason.clone()));

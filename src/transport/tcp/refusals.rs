@@ -35,8 +35,9 @@ impl Refusals {
     /// The refusal counts even if `peer` is missing from that configuration, because a node with a
     /// wiped disk has forgotten the members that joined after bootstrap.
     pub(crate) fn refused(&mut self, peer: NodeId, refusal: PeerRefusal, local_configuration: &Configuration) {
-        // A removed member may wrongly consider this node's data directory outdated, so ignore that
-        // refusal. An operator may have approved the restored directory after that member left.
+        // Ignore an `OldEpoch` refusal from a removed member. An operator may have restored this
+        // node's data directory from a backup and approved it after that member left. The member
+        // would not know about the approval.
         let is_outdated = matches!(refusal, PeerRefusal::OldEpoch { .. }) && local_configuration.has_removed(peer);
         if refusal.is_about_store()
             && !is_outdated
@@ -46,17 +47,21 @@ impl Refusals {
         }
     }
 
-    /// Records that `peer` accepts this node. Also forgets refusals by nodes that have been
-    /// removed, according to the peer's `committed` membership.
+    /// Records that `peer` accepts this node. `committed` is the committed membership that the peer
+    /// reported. If it shows that a member was removed, that member's refusal of this node is
+    /// normally forgotten too.
     pub(crate) fn accepted(
         &mut self,
         peer: NodeId,
         committed: Option<&MemberIds>,
         local_configuration: &Configuration,
     ) {
-        // Keep a node's refusal if the local configuration also treats that node as removed. In
-        // that case, this node and `peer` may have bootstrapped a separate cluster, and the
-        // refusing node may still be a member of the real one.
+        // Forget a member's refusal only if `peer` reports the member as removed and the local
+        // configuration does not.
+        //
+        // If both treat it as removed, this node and `peer` may have bootstrapped a separate
+        // cluster. The refusing member may then still belong to the real cluster, so its refusal
+        // must stand.
         let was_removed =
             |node| committed.is_some_and(|members| members.has_removed(node)) && !local_configuration.has_removed(node);
         self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
@@ -155,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_member_cannot_exclude_node_for_outdated_data() {
+    fn old_epoch_refusal_from_removed_member_is_ignored() {
         let mut refusals = Refusals::default();
         refusals.refused(
             NodeId(2),

@@ -27,7 +27,7 @@ use crate::util::sync::lock;
 /// How long a node outside the configuration stays in the peer list after it disconnects. During
 /// this time, the leader can still send it messages.
 const GUEST_TTL: Duration = Duration::from_secs(30);
-/// The maximum number of peers that are not in the configuration.
+/// The maximum number of guests. A guest is a peer that is not in the cluster configuration.
 const GUESTS_MAX: usize = 16;
 
 /// The peers of one node.
@@ -52,7 +52,8 @@ struct State {
 pub(super) struct Changes {
     pub(super) added: Vec<Arc<Peer>>,
     pub(super) removed: Vec<Arc<Peer>>,
-    /// Peers that have just become members, so their store ids must now be saved.
+    /// Existing peers that have just become cluster members. The caller must save their store ids
+    /// to disk.
     pub(super) promoted: Vec<Arc<Peer>>,
 }
 
@@ -139,9 +140,11 @@ impl Roster {
         changes
     }
 
-    /// Whether node `from` may connect. A node that is not yet a peer is admitted if it used to be
-    /// a member, or if it claims that a log entry has added it. The caller checks the node's
-    /// cluster id and certificate.
+    /// Whether node `from` may connect. Known peers always may. An unknown node may connect if it
+    /// is a former member, or if it claims to have joined through a membership change. At most
+    /// `GUESTS_MAX` such nodes are admitted.
+    ///
+    /// The caller checks the node's cluster id and certificate.
     pub(super) fn admits(&self, from: NodeId, claim: Option<&Membership>) -> bool {
         let state = lock(&self.state);
         let is_guest = claim.is_some_and(|claim| claim.index > Index::ZERO) || state.configuration.has_removed(from);
@@ -169,8 +172,8 @@ impl Roster {
         self.has_removed(id) || self.peer_records.list().iter().any(|record| record.node == id)
     }
 
-    /// Returns the peer with this verified id, adding it as a non-member if it is unknown. The flag
-    /// is true if it was added.
+    /// Returns the peer with this id, and whether it was newly added. An unknown peer is added as a
+    /// guest (a non-member). The id must have been verified by a handshake.
     pub(super) fn get_or_add_guest(&self, id: NodeId) -> (Arc<Peer>, bool) {
         let state = &mut *lock(&self.state);
         if let Some(peer) = state.peers.get(&id) {
@@ -210,8 +213,8 @@ impl Roster {
     /// announced only if this node has no other address.
     pub(super) fn own_membership(&self, listen_address: &str) -> Option<Membership> {
         let state = lock(&self.state);
-        // A removed node still announces its address, so that it can learn that its removal is
-        // committed.
+        // A removed node still announces its address. The leader needs that address to tell the
+        // node that its removal is committed.
         let was_ever_member = state.configuration.is_member(self.node) || state.configuration.has_removed(self.node);
         let known_address = state.known_route(self.node).candidates(None, None).into_iter().next();
         let address = known_address.unwrap_or_else(|| listen_address.to_owned());

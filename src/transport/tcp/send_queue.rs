@@ -15,9 +15,9 @@ use crate::transport::probes::Probe;
 use crate::util::sync::lock;
 
 /// The maximum number of messages queued for one peer.
-pub const QUEUE_MESSAGES_MAX: usize = 4_096;
+pub(crate) const QUEUE_MESSAGES_MAX: usize = 4_096;
 /// The approximate maximum size of the messages queued for one peer.
-pub const QUEUE_BYTES_MAX: u64 = 32 << 20;
+pub(crate) const QUEUE_BYTES_MAX: u64 = 32 << 20;
 /// The maximum number of probes queued for one peer.
 const PROBES_MAX: usize = 64;
 /// Messages that wait longer than this for a connection are dropped, since Raft has sent newer ones
@@ -35,7 +35,7 @@ pub(super) struct SendQueue {
     messages: Mutex<Messages>,
     /// The probes waiting to be sent. When the queue is full, the oldest is dropped.
     probes: Mutex<VecDeque<Probe>>,
-    /// The next message to send with injected corruption.
+    /// A message that a fault rule has chosen to corrupt, and that has not been sent yet.
     corrupted: Mutex<Option<Envelope>>,
     pushed: Notify,
 }

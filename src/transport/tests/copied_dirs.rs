@@ -21,7 +21,7 @@ use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers, TcpSpec, open
 /// tell which run sent a message.
 const MESSAGES_PER_START: u64 = 1_000_000;
 
-/// A simulated data directory: its store id, and a record of each time that a node started on it.
+/// A simulated data directory. It holds a store id and the history of node starts.
 #[derive(Clone, Debug)]
 struct DataDir {
     store: u128,
@@ -32,13 +32,13 @@ struct DataDir {
 #[derive(Debug)]
 struct Disk {
     dir: DataDir,
-    /// Maps each run of the node to the runs that its data directory had recorded by then,
-    /// including that run itself.
+    /// The history of the data directory at each start, keyed by the start's number. A history is
+    /// the set of all starts recorded in the directory, including the new one.
     histories: BTreeMap<u64, BTreeSet<u64>>,
 }
 
 impl Disk {
-    /// Records a new start on the current directory, and returns the start's number.
+    /// Records a node start in the data directory, and returns the sequence number of that start.
     fn start(&mut self) -> u64 {
         let number = self.histories.len() as u64 + 1;
         let epoch = self.dir.starts.last().map_or(1, |last| last.epoch.0 + 1);
@@ -48,7 +48,7 @@ impl Disk {
     }
 }
 
-/// An in-memory record of peer identities, with a fixed history of the node's own starts.
+/// An in-memory `KnownPeers` that reports `starts` as this node's history of starts.
 struct KnownWithStarts {
     peers: MemoryPeers,
     starts: Vec<Incarnation>,
@@ -93,7 +93,7 @@ fn add_node_on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
     });
 }
 
-/// Returns which runs of node 2 have delivered messages to this observer, in order.
+/// Returns the runs of node 2 whose messages appear in `observations`, in arrival order.
 fn received(observations: &Observations) -> Vec<u64> {
     let received = observations.received.lock().unwrap();
     let mut starts: Vec<u64> =

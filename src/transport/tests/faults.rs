@@ -67,7 +67,7 @@ fn healing_one_direction_leaves_the_other_cut() {
 }
 
 #[test]
-fn setting_a_fault_rule_again_overwrites_or_clears_it() {
+fn new_link_rule_replaces_old_one_and_zero_value_clears_it() {
     let mut rules = five_nodes(0);
     let link = Links::One { from: N1, to: N2 };
     rules.set(link, LinkRule::Delay { delay_us: 10, jitter_us: 0 });
@@ -106,7 +106,7 @@ fn fault_rule_does_not_affect_other_links() {
 }
 
 #[test]
-fn adding_fault_rules_does_not_change_which_messages_are_lost() {
+fn delay_and_duplicate_rules_do_not_change_which_messages_are_lost() {
     let lost = |extra: Option<LinkRule>| -> Vec<bool> {
         let mut rules = five_nodes(0);
         rules.set(Links::All, LinkRule::Loss { per_million: 300_000 });

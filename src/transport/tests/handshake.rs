@@ -179,7 +179,8 @@ fn oversized_frame_is_refused_by_length() {
         let (local, mut remote) = duplex(1 << 16);
         let (mut reader, _writer) = frames(Box::new(local), HELLO_BYTES_MAX);
         remote.write_all(&(HELLO_BYTES_MAX as u32 + 1).to_be_bytes()).await.unwrap();
-        // The connection stays open, so only the length check can make this read finish.
+        // Only the length prefix was sent, and the connection stays open. The read would wait
+        // forever unless it rejects the length.
         let read = reader.next::<PeerHello>().now_or_never();
         assert!(matches!(read, Some(Err(FrameError::Wire(_)))), "{read:?}");
     });
@@ -258,7 +259,7 @@ proptest! {
     }
 
     #[test]
-    fn handshake_rejects_wrong_cluster_node_or_version(
+    fn handshake_rejects_wrong_cluster_id_node_id_or_version(
         (magic, cluster, to, first, last) in (any::<bool>(), any_id(), any_id(), 0_u16..6, 0_u16..6),
     ) {
         let magic = if magic { MAGIC } else { *b"RAFTCTL1" };

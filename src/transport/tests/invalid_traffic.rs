@@ -34,7 +34,7 @@ async fn dial(endpoint: &Endpoint) -> TcpStream {
 async fn wait_for_close(stream: &mut (impl AsyncRead + Unpin)) -> Duration {
     let started = Instant::now();
     let mut received = Vec::new();
-    // A reset also counts as closing the connection.
+    // Ignore the read's result, because a TCP reset also counts as a closed connection.
     let _ =
         timeout(CLOSE_TIMEOUT, stream.read_to_end(&mut received)).await.expect("the node should close the connection");
     started.elapsed()

@@ -57,8 +57,8 @@ fn arrived(link: &mut Link) -> Vec<u64> {
 fn mesh(rules: Rules) -> (ClusterClock, Mesh, Link, Link) {
     let clock = ClusterClock::on_tokio_time(1, 1);
     let mesh = Mesh::new(clock.clone(), 1, rules, 16);
-    let one = mesh.attach(N1, Epoch(1));
-    let two = mesh.attach(N2, Epoch(1));
+    let one = mesh.attach(N1);
+    let two = mesh.attach(N2);
     (clock, mesh, one, two)
 }
 
@@ -69,7 +69,6 @@ async fn undelayed_messages_arrive_in_order() {
     settle().await;
     assert_eq!(arrived(&mut two), (0..10).collect::<Vec<_>>());
     assert_eq!(mesh.counts(N1, N2, KIND), Counts { sent: 10, delivered: 10, ..Counts::default() });
-    assert_eq!(mesh.attached(), [(N1, Epoch(1)), (N2, Epoch(1))]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,7 +86,7 @@ async fn link_delay_is_measured_in_cluster_time() {
 async fn delay_on_one_link_does_not_affect_other_links() {
     let (_, mesh, one, mut two) =
         mesh(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Delay { delay_us: 100_000, jitter_us: 0 }));
-    let three = mesh.attach(N3, Epoch(1));
+    let three = mesh.attach(N3);
     send(&one, N1, N2, [1]);
     settle().await;
     send(&three, N3, N2, [2]);
@@ -130,7 +129,7 @@ async fn message_order_is_preserved_across_clock_stop() {
 #[tokio::test(start_paused = true)]
 async fn full_inbox_drops_messages_without_delaying_other_nodes() {
     let (_, mesh, one, mut two) = mesh(rules(0));
-    let mut three = mesh.attach(N3, Epoch(1));
+    let mut three = mesh.attach(N3);
     for round in 0..4 {
         send(&one, N1, N2, round * 10..round * 10 + 10);
         settle().await;
@@ -160,7 +159,7 @@ async fn link_capacity_bounds_messages_in_flight() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn restarted_node_does_not_receive_earlier_in_flight_messages() {
+async fn restarted_node_does_not_receive_messages_sent_before_restart() {
     let (_, mesh, one, mut two) = mesh(rules(10_000));
     send(&one, N1, N2, [1]);
     advance_ms(5).await;
@@ -168,7 +167,7 @@ async fn restarted_node_does_not_receive_earlier_in_flight_messages() {
     send(&one, N1, N2, [2]);
     settle().await;
     assert_eq!(two.incoming.try_recv(), Err(TryRecvError::Disconnected));
-    let mut two = mesh.attach(N2, Epoch(2));
+    let mut two = mesh.attach(N2);
     send(&one, N1, N2, [3]);
     advance_ms(20).await;
     assert_eq!(arrived(&mut two), [3]);
@@ -182,7 +181,7 @@ async fn node_detached_from_network_cannot_send() {
     mesh.detach(N1);
     settle().await;
     send(&one, N1, N2, [1]);
-    let _again = mesh.attach(N1, Epoch(2));
+    let _again = mesh.attach(N1);
     send(&one, N1, N2, [2]);
     settle().await;
     assert!(arrived(&mut two).is_empty());

@@ -22,7 +22,8 @@ use crate::transport::tcp::{PeerFrame, PeerView, Pong, QUEUE_MESSAGES_MAX, TcpSp
 
 pub(super) const PORT: &str = "0.0.0.0:7000";
 
-/// The observations of a simulated host, shared with the test.
+/// The messages, alarms and connection states that a simulated node records for the test to
+/// inspect.
 #[derive(Default)]
 pub(super) struct Observations {
     incarnations: AtomicU64,
@@ -175,7 +176,8 @@ fn silent_connection_is_closed_and_its_late_data_ignored() {
     assert_eq!(two.count(N1), before);
     sim.release("n1", "n2");
     until(&mut sim, 20, "the link recovers", || two.count(N1) > before + 10 && one.is_connected(N2));
-    // The bytes held in the network belong to a closed connection, so they are never delivered.
+    // The network has released the bytes that it held back. Their connection is closed by now, so
+    // they must not show up as out-of-order messages.
     one.assert_in_order();
     two.assert_in_order();
     assert!(three.count(N1) > 100);
@@ -281,7 +283,7 @@ fn incoming_peer_with_incompatible_version_is_refused() {
 }
 
 #[test]
-fn dialing_peer_with_incompatible_version_raises_alarm() {
+fn alarm_is_raised_when_dialed_peer_has_incompatible_version() {
     let mut sim = simulation(7);
     let one = node(&mut sim, N1, 20);
     sim.host("n2", || async {

@@ -147,7 +147,8 @@ async fn send_queue_to_unreachable_peer_is_bounded() {
     assert!(started.elapsed() < Duration::from_secs(20), "the node was held up");
     two.take_received();
     wait_for_delivery(&mut one, &mut two).await;
-    // When the peer comes up, it receives new messages, and the stale ones are dropped.
+    // Let the messages queued for n3 go stale before n3 starts. They must be dropped, while new
+    // messages get through.
     tokio::time::sleep(Duration::from_millis(2_100)).await;
     let mut three = Endpoint::plain(&book, N3).await;
     until_async("n3 receives a message", || {
@@ -208,7 +209,7 @@ async fn node_of_other_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn node_with_different_store_is_refused() {
+async fn peer_whose_store_id_changed_is_refused() {
     mutants::activate_from_env();
     let book = AddressBook::default();
     let known = Arc::new(MemoryPeers::default());
@@ -321,7 +322,7 @@ async fn two_processes_with_same_identity_are_refused_until_restart() {
     wait_for_delivery(&mut two, &mut one).await;
 }
 
-/// Starts a node on the given data directory, in its next epoch.
+/// Starts a node on the given data directory, which increments its epoch (start count).
 async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
     let known = PeerStores::open(dir).unwrap();
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
@@ -359,8 +360,8 @@ async fn node_restored_from_old_backup_stays_refused_across_restarts() {
         .await;
         assert!(!one.has_alarm("two processes"), "only one process is running: {:?}", one.peers.alarms());
     }
-    // The original data directory is still accepted, even though the backup has now been started
-    // more often.
+    // The restarts have given the backup a higher epoch than the original data directory. The
+    // original must still be accepted.
     let mut two = start_on_dir(&book, &second, N2).await;
     assert_eq!(two.epoch, Epoch(3));
     wait_for_delivery(&mut two, &mut one).await;
@@ -541,7 +542,7 @@ async fn added_node_connects_to_members_lacking_the_new_configuration() {
     let (book, mut one, mut two, _three) = three_connected_nodes().await;
     let mut four = joining_node(&book).await;
     let four_members = changed(7, &[add_four()]);
-    // n1 is the leader and has the configuration entry, but n2 does not have it yet.
+    // Only n1, the leader, has the configuration that adds n4. n2 has not received it yet.
     one.peers.apply_configuration(&four_members);
     wait_for_delivery(&mut one, &mut four).await;
     wait_for_delivery(&mut four, &mut one).await;
@@ -601,7 +602,7 @@ async fn peer_protocol_version_is_reported_only_while_connected() {
 }
 
 #[tokio::test]
-async fn peer_version_too_old_to_read_log_is_refused() {
+async fn peer_is_refused_if_its_version_cannot_read_the_log() {
     let book = AddressBook::default();
     let one = Endpoint::plain(&book, N1).await;
     let address = one.peers.address().to_string();
@@ -642,7 +643,7 @@ async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");
 
-    // Set the fault rule that cuts the link on the receiving node only.
+    // Cut the link only in the receiver's fault rules. The sender's rules are unchanged.
     two.peers.set_rules(rules_with(Links::One { from: N1, to: N2 }, LinkRule::Cut { kind: None }));
     until_async("n1 learns of the loss", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
     assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);
@@ -658,10 +659,11 @@ async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
 
 #[tokio::test]
 #[cfg(target_os = "linux")]
-async fn blackholed_address_falls_back_to_next() {
+async fn dialer_tries_next_address_when_first_does_not_respond() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    // Linux drops the first packet of a connection while the listen queue is full.
+    // Make a listener that never responds, by filling its listen queue. Linux silently drops
+    // connection attempts while that queue is full.
     let silent = socket.listen(0).unwrap();
     let _queued = std::net::TcpStream::connect(silent.local_addr().unwrap()).unwrap();
     let open = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -71,7 +71,7 @@ async fn peer_presenting_another_nodes_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn peer_port_rejects_certificates_of_other_cas_and_nodes() {
+async fn peer_port_rejects_certificate_from_wrong_ca_or_for_wrong_node() {
     let dir = generate_certs();
     let other = generate_certs();
     let book = AddressBook::default();
@@ -97,7 +97,7 @@ async fn peer_port_rejects_certificates_of_other_cas_and_nodes() {
 }
 
 #[tokio::test]
-async fn tls_mismatch_raises_alarm_on_both_sides() {
+async fn tls_enabled_on_only_one_node_raises_alarm_on_both() {
     let dir = generate_certs();
     let book = AddressBook::default();
     let mut one = Endpoint::open(&book, tls_spec(&book, N1, load(&dir, "n1"))).await;

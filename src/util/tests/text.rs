@@ -5,7 +5,8 @@ use crate::util::text::{Untrusted, clip, is_safe, nearest, sanitize, sanitize_st
 use proptest::prelude::*;
 use unicode_width::UnicodeWidthStr;
 
-/// Reverses the escaping, which is only possible because the mapping is injective.
+/// Recovers the original bytes from escaped text. This works because no two inputs are escaped to
+/// the same text.
 fn unescape(shown: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut rest = shown;

@@ -16,7 +16,7 @@ fn durations_are_formatted_in_rounded_readable_units() {
 }
 
 #[test]
-fn exactly_formatted_duration_parses_back_to_same_value() {
+fn exact_duration_output_parses_back_to_same_value() {
     for us in [0, 1, 1_500, 80_000, 1_500_000, 60_000_000, 90_000_000, 900_000_000] {
         assert_eq!(values::duration(&exact_duration(us)), Ok(us));
     }

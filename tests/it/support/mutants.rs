@@ -8,7 +8,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A lease does not expire while its leader is suspended.
     ("lease_survives_suspension", "raft::tests::leases::suspended_leader_loses_its_lease"),
     // A wiped node is accepted under its old id.
-    ("accept_wiped_node", "transport::tests::tcp::node_with_different_store_is_refused"),
+    ("accept_wiped_node", "transport::tests::tcp::peer_whose_store_id_changed_is_refused"),
     // A node of another cluster is accepted.
     ("accept_other_cluster", "transport::tests::tcp::node_of_other_cluster_is_refused"),
     // Frames of any length are read.
@@ -16,7 +16,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A retried console request is executed twice.
     ("execute_request_twice", "server::tests::control_port::repeated_request_executes_once"),
     // A fault outlives the console that injected it.
-    ("fault_outlives_console", "server::tests::leases::lease_expires_when_session_is_silent"),
+    ("fault_outlives_console", "server::tests::leases::fault_lease_expires_when_its_session_goes_silent"),
     // One key is enough to inject faults.
     ("one_key_allows_faults", "server::tests::policy::faults_require_opt_in_by_both_cluster_and_node"),
     // A voter that was restarted forgets what it promised its leader.
@@ -26,7 +26,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A leader keeps its lease after it has told another node to campaign.
     ("lease_survives_transfer", "raft::tests::leases::leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
-    ("campaign_on_resume", "raft::tests::leases::resumed_follower_does_not_campaign_immediately"),
+    ("campaign_on_resume", "raft::tests::leases::follower_does_not_campaign_right_after_process_suspension"),
     // A fence is changed again before its second slot has the last change.
     ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     // A vote is sent before a slot of the fence is synced.
@@ -44,7 +44,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A damaged fence or mark page is read as intact.
     ("accept_damaged_page", "storage::tests::crash_points::term_and_vote_file_tolerates_one_corrupt_slot"),
     ("accept_damaged_page", "storage::tests::fence::vote_file_survives_crashes_and_one_corrupt_slot"),
-    ("accept_damaged_page", "storage::tests::fence::two_corrupt_slots_are_reported_as_lost_vote"),
+    ("accept_damaged_page", "storage::tests::fence::vote_file_with_both_slots_corrupt_is_reported_as_lost_vote"),
     // A log that ends before its mark is accepted as complete.
     ("ignore_mark", "storage::tests::torture::bit_flips_in_store_never_cause_silent_data_loss"),
     // A directory is not synced after a file is renamed.

@@ -173,8 +173,8 @@ impl Inner {
         host.paused = pause;
         if pause {
             self.probes.detach(node);
-        } else if let Some(epoch) = host.service.report().map(|report| report.status.epoch) {
-            host.link = Some(self.probes.attach(node, epoch));
+        } else if host.service.report().is_some() {
+            host.link = Some(self.probes.attach(node));
         }
         self.world.set_paused(node, pause);
         self.settle();
@@ -288,9 +288,8 @@ impl Inner {
         host.report = watch::Sender::new(None);
         host.service.attach(host.requests.clone(), host.transfers.clone(), host.report.subscribe());
         self.publish(node, None);
-        let epoch = self.hosts.get(&node).and_then(|host| host.service.report()).map(|report| report.status.epoch);
-        if let (Some(epoch), Some(host)) = (epoch, self.hosts.get_mut(&node)) {
-            host.link = Some(self.probes.attach(node, epoch));
+        if let Some(host) = self.hosts.get_mut(&node).filter(|host| host.service.report().is_some()) {
+            host.link = Some(self.probes.attach(node));
         }
     }
 
@@ -307,7 +306,6 @@ impl Inner {
             facts: told.facts,
             tail: told.tail,
             histograms: told.histograms,
-            waiting: told.waiting,
             required_version: told.present_version,
             notes: told.notes,
             alarms: unsynced.and_then(driver::slow_disk).into_iter().collect(),

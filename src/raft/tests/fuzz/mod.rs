@@ -30,7 +30,8 @@ use crate::raft::tests::cores::{log_of, n};
 use crate::util::sweep::sweep;
 use strategies::{Action, SAMPLE_LOGS, action, body_of, reply_to};
 
-/// Earlier inputs that could justify a reported safety violation.
+/// A record of earlier inputs. When the core reports a safety violation, this shows whether the
+/// inputs really contained one.
 #[derive(Debug, Default)]
 struct Evidence {
     /// The state digests that leaders have sent.
@@ -151,7 +152,8 @@ impl Harness {
         if let Some(term_offset) = term_offset {
             let status = self.raft.status();
             let leads = matches!(envelope.message, Message::AppendEntries(_) | Message::InstallSnapshot(_));
-            // Usually keep to one leader per term, so that most runs do not halt immediately.
+            // Two leaders in one term would halt the core and end the run early, so allow that only
+            // occasionally.
             let honest = leads && !envelope.number.is_multiple_of(8);
             let term_offset = if honest && status.leader == Some(n(1)) { 1 } else { term_offset };
             envelope.term = Term(status.hard_state.current_term.0.saturating_add(term_offset));
@@ -162,8 +164,8 @@ impl Harness {
         self.receive(&envelope);
     }
 
-    /// Delivers the entries after `prev` from one of the sample logs in `SAMPLE_LOGS`, and marks them
-    /// all committed. The sender acts as the leader of that log's last term.
+    /// Sends the core an AppendEntries with the entries of `SAMPLE_LOGS[sample]` after index
+    /// `prev`, all committed. Node `from` poses as the leader of the last entry's term.
     fn receive_log(&mut self, sample: usize, prev: usize, from: u64) {
         let log = log_of(SAMPLE_LOGS[sample]).entries;
         let prev = prev.min(log.len() - 1);
@@ -348,14 +350,15 @@ impl Harness {
             if let Some(snapshot) = write.snapshot.filter(|snapshot| snapshot.discard_log) {
                 installed = Some(snapshot.meta);
             }
-            // Release messages after each write, because the next write may truncate the entries
-            // that they acknowledge.
+            // Send the waiting messages after each write. They may acknowledge entries that the
+            // next write truncates.
             self.release_sends();
         }
         let Some(point) = point else { return };
         self.step(Input::Persisted(point));
         if let Some(meta) = installed {
-            // Pending applies and digests belong to the log that the snapshot replaced.
+            // The snapshot replaces the log. Drop the old log's digests and its entries that wait
+            // to be applied.
             self.base = Base { position: meta.last, chain: meta.chain };
             self.digest = meta.digest;
             self.digests = BTreeMap::from([(meta.last.index, meta.digest)]);
@@ -429,8 +432,8 @@ fn cases() -> u32 {
     std::env::var("FUZZ_CASES").ok().and_then(|count| count.parse().ok()).unwrap_or_else(|| sweep(400, 2_000))
 }
 
-/// Event texts that must each occur in at least one case, to show that the fuzzer has enough
-/// coverage.
+/// Each of these strings must appear in the events of at least one fuzz case. A missing one means
+/// that the fuzzer covers too little.
 const REQUIRED_EVENTS: [&str; 11] = [
     "candidate",
     "leader",

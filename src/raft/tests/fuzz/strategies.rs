@@ -13,8 +13,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::raft::tests::cores::log_of;
 
-/// The entry terms of logs that other nodes might have. Logs with the same prefix of terms have
-/// identical entries in that prefix.
+/// Logs that other nodes might have, each given as the terms of its entries. Where two logs start
+/// with the same terms, they start with the same entries.
 pub(super) const SAMPLE_LOGS: [&[u64]; 4] =
     [&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 8, 8], &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], &[1, 1, 4, 4, 4, 7, 7], &[2, 2, 2, 9]];
 
@@ -33,11 +33,12 @@ pub(super) enum Action {
     /// A message arrives. If an offset is given, the message's term is the core's term plus the
     /// offset.
     Receive(Box<Envelope>, Option<u64>),
-    /// A peer replies to the core's nth most recent message. The second field selects an acceptance
-    /// (0) or one of several negative or partial replies.
+    /// A peer replies to a message that the core sent. The first field picks the message, counting
+    /// back from the newest. The second picks the reply: 0 accepts, and other values reject or
+    /// partly accept.
     Reply(usize, u8),
-    /// A leader sends and commits the tail of a log. The fields are the index into `SAMPLE_LOGS`, the
-    /// previous entry's index, and the sender.
+    /// A leader sends the tail of a sample log, and marks it committed. The fields are the position
+    /// in `SAMPLE_LOGS`, the log index that precedes the tail, and the leader's ID.
     Lead(usize, usize, u64),
     /// A leader sends a complete snapshot.
     Snapshot(Box<SnapshotMeta>, u64),
@@ -103,7 +104,8 @@ fn append() -> BoxedStrategy<AppendEntries> {
                 (5, Some(entry)) => entry.command = Bytes::from_static(b"rot"),
                 (6, Some(entry)) => (entry.index, entry.term) = (arbitrary.index, arbitrary.term),
                 (7, Some(_)) => {
-                    // Substitute a correctly chained entry with different content.
+                    // Replace the last entry with one that has different content but a valid chain
+                    // hash.
                     let before = last.checked_sub(1).map(|position| entries[position].chain);
                     let before = before.or(append.prev_chain).unwrap_or_default();
                     let position = entries[last].position();

@@ -46,9 +46,9 @@ pub(super) struct BackupStream {
 
 struct Parts {
     receiver: mpsc::Receiver<BackupPart>,
-    /// The number of the next piece to read.
+    /// The index of the next piece of the backup that the console will read.
     next: u64,
-    /// The previous piece, kept in case the console requests it again.
+    /// The backup piece that was sent last, kept in case the console requests it again.
     last: Option<BackupPart>,
 }
 

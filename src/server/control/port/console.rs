@@ -45,8 +45,8 @@ const STATE_INTERVAL_MS: (u32, u32) = (20, 60_000);
 /// The maximum number of events or replies in one write.
 const MAX_BATCH: usize = 256;
 
-/// How long events are delayed so that they can share a write with other events or the next state
-/// update. A write's fixed overhead costs more than its payload.
+/// How long events are held back, so that they can be sent together with other events or the next
+/// state update. Batching pays off because most of a socket write's cost is fixed overhead.
 const EVENT_BATCH_DELAY: Duration = Duration::from_millis(60);
 
 /// After handling requests for this long, the read loop yields to the node and to other consoles.
@@ -89,8 +89,8 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
         if busy >= YIELD_AFTER || reader.bytes() - bytes_at_yield >= YIELD_AFTER_BYTES {
             busy = Duration::ZERO;
             bytes_at_yield = reader.bytes();
-            // Yield twice, because a reply that was just queued wakes this task again before
-            // sockets and timers are polled.
+            // Yield so that the runtime polls sockets and timers. One yield is not enough: a reply
+            // that was just queued wakes this task again before that happens.
             tokio::task::yield_now().await;
             tokio::task::yield_now().await;
         }
@@ -125,7 +125,8 @@ async fn read_loop(state: &Arc<ServerState>, peer: &Peer, mut reader: FrameReade
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
             FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
-            // The request is never started, so it is not recorded for deduplication.
+            // Too many requests are in flight, so reject this one without starting it. The
+            // reply is not cached, so a retry with the same ID can still run.
             FromConsole::Request { id, .. } if outbox.is_busy() => {
                 let reply = ControlReply::Client(ClientOutcome::Busy { uncommitted_bytes: 0 });
                 outbox.send(FromNode::Reply { id, reply });
@@ -178,7 +179,8 @@ async fn write_loop(
     };
     let mut items = Vec::new();
     let mut counted = 0;
-    // Create these futures once, not per iteration, because most writes are only replies.
+    // Most iterations only write replies and leave these futures pending. Create them outside the
+    // loop, so that they are not rebuilt each time.
     let mut state_due = pin!(sleep_until(Instant::now()));
     let mut leadership = pin!(state.spec.events.next_leadership());
     loop {

@@ -118,7 +118,7 @@ impl ServerState {
             let why = "this node has no data directory, so it has no journal".into();
             return waiter.reply(ControlReply::Refused { code: RefusalCode::Unsupported, why });
         };
-        // The journal drops the read if its queue is full.
+        // If the journal's queue is full, `part` closes without a value. Tell the console to retry.
         let busy = || {
             let why = "the journal cannot be read right now: try again".into();
             ControlReply::Refused { code: RefusalCode::NotReady, why }
@@ -196,7 +196,7 @@ impl ServerState {
         });
     }
 
-    /// Replies "busy" to a request that was never started. The client may retry with the same
+    /// Rejects a request as "busy" without executing it. The client may retry with the same request
     /// number.
     fn reject_busy(&self, session: u128, number: u64) {
         let waiting = self.lock().sessions.get_mut(&session).and_then(|session| session.requests.forget(number));

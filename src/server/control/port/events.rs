@@ -59,12 +59,12 @@ impl EventBus {
 
     /// Sends the node's state to consoles immediately. Call this after the node has published a
     /// report with a new role or leader.
-    pub fn notify_leadership_change(&self) {
+    pub(crate) fn notify_leadership_change(&self) {
         self.0.leadership.notify_waiters();
     }
 
-    /// Completes at the next [`notify_leadership_change`](Self::notify_leadership_change) after
-    /// this call.
+    /// Returns a future that completes the next time
+    /// [`notify_leadership_change`](Self::notify_leadership_change) is called.
     pub(super) fn next_leadership(&self) -> Notified<'_> {
         self.0.leadership.notified()
     }
@@ -80,9 +80,9 @@ impl EventBus {
         }
     }
 
-    /// Writes an event to the journal, if there is one, without broadcasting it. `last` marks the
-    /// end of the node's run.
-    pub fn write_journal(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
+    /// Writes an event to the journal, if there is one, without broadcasting it. Set `last` if this
+    /// is the final event before the node stops.
+    pub(crate) fn write_journal(&self, at: ClusterTime, what: ClusterEventKind, last: bool) {
         if let Some(journal) = &*lock(&self.0.journal) {
             journal.record(at, what, last);
         }
@@ -97,8 +97,7 @@ impl EventBus {
     }
 
     /// Returns an alarm message if the journal currently cannot be written.
-    #[must_use]
-    pub fn journal_alarm(&self) -> Option<String> {
+    pub(crate) fn journal_alarm(&self) -> Option<String> {
         lock(&self.0.journal).as_ref()?.alarm()
     }
 
@@ -107,20 +106,17 @@ impl EventBus {
         lock(&self.0.journal).as_ref().map(Journal::read)
     }
 
-    #[must_use]
-    pub fn has_subscribers(&self) -> bool {
+    pub(crate) fn has_subscribers(&self) -> bool {
         self.0.sender.receiver_count() > 0
     }
 
     /// Returns whether any subscriber wants an event for each applied command.
-    #[must_use]
-    pub fn wants_commands(&self) -> bool {
+    pub(crate) fn wants_commands(&self) -> bool {
         Arc::strong_count(&self.0.commands) > 1
     }
 
     /// Returns a closure that calls [`wants_commands`](Self::wants_commands).
-    #[must_use]
-    pub fn commands_wanted(&self) -> Box<dyn Fn() -> bool + Send> {
+    pub(crate) fn commands_wanted(&self) -> Box<dyn Fn() -> bool + Send> {
         let bus = self.clone();
         Box::new(move || bus.wants_commands())
     }

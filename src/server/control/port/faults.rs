@@ -41,7 +41,7 @@ impl ServerState {
         Ok(format!("{text} is active on {} for {} s", self.spec.id, fault.ttl_ms.div_ceil(1_000)))
     }
 
-    /// Heals one fault owned by the peer's session.
+    /// Heals one fault that the requesting console's session has injected.
     pub(super) fn heal_fault(&self, peer: &Peer, fault: u64) -> String {
         let id = self.spec.id;
         let healed = self.lock().leases.heal((peer.session, fault));
@@ -96,14 +96,15 @@ impl ServerState {
         let base_rules = Rules::new(self.members(), self.spec.base_rules.base_delay_us());
         let inner = self.lock();
         let rules = inner.leases.rules(&base_rules);
-        // Keep holding the lock, so that concurrent changes reach the node in order.
+        // Hold the lock until `set_faults` returns, so that concurrent changes reach the node in
+        // order.
         let disk = LeasedDisk { delay_us: inner.leases.disk_delay_us(), is_full: inner.leases.is_disk_full() };
         self.spec.node.set_faults(rules, disk, inner.leases.clock_rate());
         drop(inner);
         self.changed.notify_one();
     }
 
-    /// Expires leases and frees old replies when they are due. Never returns.
+    /// Removes fault leases and cached replies as they expire. Never returns.
     pub(super) async fn run_expiry(&self) {
         loop {
             let left = self.next_wakeup();
@@ -123,8 +124,8 @@ impl ServerState {
         }
     }
 
-    /// Returns the time until a lease may expire or replies may be freed. Returns `None` if neither
-    /// is pending, so that an idle node is not woken.
+    /// Returns how long to sleep before checking for expired leases and cached replies. Returns
+    /// `None` if there is nothing to expire, so that an idle node is not woken.
     fn next_wakeup(&self) -> Option<Duration> {
         let inner = self.lock();
         let now_ms = self.now_ms();

@@ -37,7 +37,7 @@ pub struct LocalConsole {
 
 impl LocalConsole {
     /// Creates a console for the given session.
-    pub fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
+    pub(crate) fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let guard = server.join_session(session, None, Access::Chaos)?;
         let peer = Peer {
@@ -53,34 +53,30 @@ impl LocalConsole {
     }
 
     /// Returns the node's identity, or `None` while the node is opening its store.
-    #[must_use]
-    pub fn welcome(&self) -> Option<Welcome> {
+    pub(crate) fn welcome(&self) -> Option<Welcome> {
         self.server.welcome(self.peer.access)
     }
 
     /// Returns the earliest time at which [`node_state`](Self::node_state) may have been sampled,
     /// or `None` if unknown.
-    #[must_use]
-    pub fn current_at(&self) -> Option<Instant> {
+    pub(crate) fn current_at(&self) -> Option<Instant> {
         self.server.spec.node.reported_at()?.checked_sub(STATE_CACHE_TTL)
     }
 
     /// Returns the node's term if the node considers itself the leader.
-    #[must_use]
-    pub fn leader_term(&self) -> Option<Term> {
+    pub(crate) fn leader_term(&self) -> Option<Term> {
         let (now, _) = self.server.spec.node.leadership()?;
         (now.role == Role::Leader).then_some(now.term)
     }
 
     /// Returns the node's current state, and keeps the session alive.
-    #[must_use]
-    pub fn node_state(&self) -> Arc<NodeState> {
+    pub(crate) fn node_state(&self) -> Arc<NodeState> {
         self.server.keep_alive(self.peer.session);
         self.server.node_state()
     }
 
     /// Sends a request to the node. Must be called within a Tokio runtime.
-    pub fn request(
+    pub(crate) fn request(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
@@ -95,14 +91,13 @@ impl LocalConsole {
     }
 
     /// Subscribes to future events at the given level of detail.
-    pub fn follow(&self, detail: FollowDetail) {
+    pub(crate) fn follow(&self, detail: FollowDetail) {
         let mut listener = lock(&self.events);
         *listener = self.server.spec.events.subscribe(detail, listener.take());
     }
 
     /// Returns the events received since the previous call.
-    #[must_use]
-    pub fn take_events(&self) -> Vec<NodeEvent> {
+    pub(crate) fn take_events(&self) -> Vec<NodeEvent> {
         let mut events = lock(&self.events);
         let Some(listener) = events.as_mut() else { return Vec::new() };
         let mut taken = Vec::new();

@@ -46,17 +46,17 @@ pub use reply::ReplyTo;
 pub use state::ServerState;
 
 /// The maximum number of connected consoles.
-pub const CONSOLES_MAX: usize = 64;
+pub(crate) const CONSOLES_MAX: usize = 64;
 /// The maximum number of connections from one non-loopback address.
-pub const CONSOLES_PER_ADDRESS_MAX: usize = 8;
+pub(crate) const CONSOLES_PER_ADDRESS_MAX: usize = 8;
 /// The maximum number of concurrent handshakes.
-pub const HANDSHAKES_MAX: usize = 64;
+pub(crate) const HANDSHAKES_MAX: usize = 64;
 
 /// The timeout for a console's handshake.
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of events buffered for each console. On overflow, the oldest events are dropped.
-pub const EVENT_BUFFER_CAPACITY: usize = 4_096;
+pub(crate) const EVENT_BUFFER_CAPACITY: usize = 4_096;
 
 /// The delay after a failed accept, such as when the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -92,11 +92,12 @@ pub trait NodeService: Send + Sync + 'static {
 
     fn read(&self, query: Bytes, level: Level, to: ReplyTo);
 
-    /// Freezes the state machine. The result includes every write acknowledged before this call.
+    /// Takes a point-in-time copy of the state machine. The copy includes every write acknowledged
+    /// before this call.
     fn freeze(&self) -> BoxFuture<'static, Result<FrozenState, Refused>>;
 
-    /// Transfers leadership to `to`, or to the best-prepared follower. Resolves to the new leader
-    /// once another node has taken over.
+    /// Transfers leadership to `to`, or to the most up-to-date follower if `to` is `None`. Resolves
+    /// to the new leader's ID once another node has taken over.
     fn transfer(&self, to: Option<NodeId>) -> BoxFuture<'static, Result<NodeId, Refused>>;
 
     /// Replaces the active link, disk and clock faults.
@@ -112,7 +113,7 @@ pub trait NodeService: Send + Sync + 'static {
     fn crash(&self);
 }
 
-/// The combined effect of all fault leases on a node's disk.
+/// The combined effect of all active disk faults on one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeasedDisk {
     /// The extra delay for each batch of writes, in microseconds of cluster time. The maximum value
@@ -148,21 +149,20 @@ pub struct ControlConfig {
 
 /// A control server running on the caller's runtime. Dropping it stops the server.
 #[derive(Debug)]
-pub struct ControlServer {
+pub(crate) struct ControlServer {
     address: SocketAddr,
     task: AbortHandle,
 }
 
 impl ControlServer {
     /// Binds to `address` and starts serving.
-    pub async fn start(net: Arc<dyn Net>, address: String, spec: ControlConfig) -> io::Result<Self> {
+    pub(crate) async fn start(net: Arc<dyn Net>, address: String, spec: ControlConfig) -> io::Result<Self> {
         let listener = net.listen(&address).await?;
         let address = listener.address();
         Ok(Self { address, task: tokio::spawn(serve(listener, ServerState::new(spec))).abort_handle() })
     }
 
-    #[must_use]
-    pub const fn address(&self) -> SocketAddr {
+    pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
 }

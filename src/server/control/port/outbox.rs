@@ -48,7 +48,8 @@ impl Outbox {
         let _ = self.queue.send(OutboxItem::Follow(detail));
     }
 
-    /// Releases the queue capacity of a message that is about to be written.
+    /// Stops counting `message` toward the queue's size limit. Called just before the message is
+    /// written.
     pub(super) fn release(&self, message: &FromNode) {
         let size = size(message);
         let before = self.queued_bytes.fetch_sub(size, Ordering::Relaxed);
@@ -62,7 +63,7 @@ impl Outbox {
         self.queued_bytes.load(Ordering::Relaxed) < QUEUED_BYTES_MAX
     }
 
-    /// Completes when the queued messages drop below the size limit again.
+    /// Completes when the total size of the queued messages is below the limit again.
     pub(super) async fn drained(&self) {
         self.drained.notified().await;
     }

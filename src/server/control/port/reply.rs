@@ -22,7 +22,8 @@ const MAX_BATCH: usize = 256;
 
 const NODE_STOPPED: &str = "the node stopped before it responded";
 
-/// A client waiting for one reply. Dropping it sends a reply saying that the node has stopped.
+/// A handle for sending one reply to a waiting client. If the handle is dropped unused, the client
+/// is told that the node has stopped.
 pub(super) struct Waiter(Option<Recipient>);
 
 enum Recipient {
@@ -50,7 +51,7 @@ impl Waiter {
     fn deliver(&mut self, reply: impl FnOnce() -> ControlReply) {
         match self.0.take() {
             Some(Recipient::Local(sender)) => {
-                // The caller may have stopped waiting.
+                // Ignore a failed send, because the caller may have stopped waiting.
                 let _ = sender.send(reply());
             }
             Some(Recipient::Console { outbox, id }) => {

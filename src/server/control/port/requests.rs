@@ -36,12 +36,12 @@ impl<W> IntoIterator for Waiting<W> {
     }
 }
 
-/// The result of looking up an incoming request by number. If the caller must reply right away, the
-/// variant returns the waiting client `W`.
+/// The result of looking up an incoming request by its number. `W` is the client that waits for the
+/// reply. If a variant contains it, the caller must reply to it right away.
 pub(super) enum Lookup<W> {
     /// The request is new, and the caller must execute it.
     New,
-    /// The request is already in flight, and the waiter has been added to it.
+    /// The request is already running. The caller's waiter will also receive its reply.
     InFlight,
     /// The request has already completed with this reply.
     Completed(W, ControlReply),
@@ -54,8 +54,8 @@ pub(super) struct Requests<W> {
     known: QueueMap<u64, RequestState<W>>,
     completed: usize,
     bytes: usize,
-    /// The highest request number whose reply was evicted. An unknown request up to this number may
-    /// already have been executed.
+    /// The highest request number whose reply was evicted from the cache. A request with this
+    /// number or lower may already have run, even if it is not in the cache.
     evicted_up_to: u64,
 }
 
@@ -100,8 +100,8 @@ impl<W> Requests<W> {
         }
     }
 
-    /// Removes a request that was never started, so that a retry counts as new. Returns its
-    /// waiters.
+    /// Removes a request that was registered but never executed, so that a retry counts as new.
+    /// Returns the clients that were waiting for its reply.
     pub(super) fn forget(&mut self, number: u64) -> Option<Waiting<W>> {
         match self.known.remove(number) {
             Some(RequestState::InFlight(waiting)) => Some(waiting),
@@ -162,7 +162,7 @@ fn size(reply: &ControlReply) -> usize {
             | ClientOutcome::ReadFailed { reason: why } => why.wire_text().len(),
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
-        // Replies to read-only requests are never cached.
+        // These replies are never cached, so their size does not matter.
         ControlReply::Backup(_) | ControlReply::Journal(_) => 0,
     }
 }

@@ -68,7 +68,9 @@ impl Inner {
         disconnected.map(|session| session.last_seen_ms + REPLY_RETENTION_MS).min()
     }
 
-    /// Evicts the replies of disconnected sessions that are too old or exceed the total limit.
+    /// Evicts the cached replies of disconnected sessions. A session loses its replies after
+    /// `REPLY_RETENTION_MS` of silence. If these sessions hold more than `RETAINED_REPLIES_MAX`
+    /// replies in total, the least recently seen ones lose theirs sooner.
     pub(super) fn evict_replies(&mut self, now_ms: u64) {
         let is_disconnected = |session: &&mut Session| session.connections == 0 && session.requests.reply_count() > 0;
         let mut disconnected: Vec<_> = self.sessions.values_mut().filter(is_disconnected).collect();
@@ -98,7 +100,7 @@ pub struct ServerState {
     pub(super) backup: Mutex<Option<(u128, Arc<BackupStream>)>>,
 }
 
-/// A slot in the per-address connection limit, released on drop.
+/// Counts one connection toward the limit for its IP address, until dropped.
 pub(super) struct ConnectionPermit {
     state: Arc<ServerState>,
     ip: IpAddr,
@@ -116,7 +118,8 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// A guard that keeps an authenticated connection in its session's connection count until dropped.
+/// Represents one authenticated connection of a session. Dropping it decrements the session's
+/// connection count.
 pub(super) struct SessionGuard {
     state: Arc<ServerState>,
     session: u128,
@@ -208,8 +211,9 @@ impl ServerState {
             .entry(session)
             .or_insert_with(|| Session { verified_name: verified_name.map(str::to_owned), ..Session::default() });
         if known.verified_name.as_deref() != verified_name {
-            // A client whose token was rotated keeps its session, so that a repeated request still
-            // takes effect only once.
+            // This session was opened with a different token. Allow that only for token rotation:
+            // the old token must be revoked, and the new connection must have operator access.
+            // Keeping the session ensures that a resent request still takes effect only once.
             if access < Access::Operator || !known.verified_name.as_deref().is_some_and(|name| self.is_revoked(name)) {
                 return Err(Rejection::NotAllowed);
             }
@@ -261,8 +265,8 @@ impl ServerState {
         self.spec.audit.record(entry);
     }
 
-    /// Reserves `bytes` of the in-flight budget for a request. Returns `None` if the budget is
-    /// exhausted.
+    /// Counts a request of size `bytes` toward the limit on in-flight request bytes. Returns `None`
+    /// if that would exceed the limit.
     pub(super) fn reserve_bytes(self: &Arc<Self>, bytes: usize) -> Option<ByteBudget> {
         let bytes = bytes as u64 + 64;
         let budget = ByteBudget { state: Arc::clone(self), bytes };
@@ -273,8 +277,8 @@ impl ServerState {
     /// Returns the node's state, which may have been cached for up to [`STATE_CACHE_TTL`].
     pub(super) fn node_state(&self) -> Arc<NodeState> {
         let reported_at = self.spec.node.reported_at();
-        // A new report from the node invalidates the cache, so a caller that waited for that report
-        // never gets an older state.
+        // Use the cached state only if it was built from the node's newest report. Otherwise a
+        // caller that has just waited for a report could get a state from before it.
         if let Some((at, based_on, state)) = &self.lock().cached_state
             && at.elapsed() < STATE_CACHE_TTL
             && *based_on == reported_at
@@ -293,7 +297,7 @@ impl ServerState {
     }
 }
 
-/// A request's share of the in-flight byte budget, released on drop.
+/// Counts one request's size toward `IN_FLIGHT_BYTES_MAX`, until dropped.
 pub(super) struct ByteBudget {
     state: Arc<ServerState>,
     bytes: u64,

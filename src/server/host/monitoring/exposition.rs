@@ -36,7 +36,8 @@ struct Scrape {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
     OpenMetrics,
-    /// The older format, which `promtool check metrics` and many agents expect.
+    /// The classic Prometheus text format, older than `OpenMetrics`. `promtool check metrics` and
+    /// many agents expect it.
     Prometheus,
 }
 
@@ -68,8 +69,9 @@ pub(super) fn text(node: &HostedNode, cluster: &str, format: Format) -> Result<S
     if format == Format::OpenMetrics {
         return Ok(text);
     }
-    // The Prometheus format describes a counter by its full name, and treats `# UNIT` and `# EOF`
-    // as comments.
+    // Convert `OpenMetrics` to the Prometheus format, whose `# HELP` and `# TYPE` lines name a
+    // counter with its `_total` suffix. The `# UNIT` and `# EOF` lines can stay, because Prometheus
+    // reads them as comments.
     let counters = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
     Ok(counters.fold(text.clone(), |text, name| text.replace(&format!(" {name} "), &format!(" {name}_total "))))
 }
@@ -238,8 +240,9 @@ fn log(metrics: &mut Metrics<'_>, own: &OwnReport) -> fmt::Result {
     metrics.gauge_of(&Unit::Seconds, "unsynced_age", "How long the oldest write has waited for the disk", age)
 }
 
-/// Returns how many more voters could fail before this leader loses its majority. Only responsive
-/// voters that count toward a majority are considered.
+/// Returns how many more voters could fail before this leader loses its majority. A voter is
+/// treated as already failed if it is unresponsive, or if the leader does not count its
+/// acknowledgements.
 fn tolerated_failures(own: &OwnReport) -> u64 {
     let status = &own.status;
     let responsive =

@@ -47,22 +47,21 @@ const LIVENESS_TIMEOUT: Duration = Duration::from_secs(20);
 const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the result of a readiness probe is reused.
 const READINESS_CACHE_TTL: Duration = Duration::from_millis(100);
-/// The limits on open connections. When a limit is reached, a connection that has not sent a
-/// request is closed.
+/// The limits on open monitoring connections. When a limit is reached, an older connection is
+/// closed to make room, preferably one that has not sent a request.
 const CONNECTIONS: HandshakeLimits = HandshakeLimits { total: 64, per_address: 32, duration: Duration::from_secs(10) };
 /// The delay after a failed accept.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// An open monitoring port. Dropping it closes the port.
-pub struct Monitoring {
+pub(crate) struct Monitoring {
     address: SocketAddr,
     task: JoinHandle<()>,
 }
 
 impl Monitoring {
     /// Returns the address on which the monitoring port listens.
-    #[must_use]
-    pub const fn address(&self) -> SocketAddr {
+    pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
 }
@@ -87,7 +86,7 @@ struct Server {
 impl Host {
     /// Opens the monitoring port if one is configured. If that fails, the node is shut down
     /// cleanly.
-    pub async fn with_monitoring(self) -> Result<(Self, Option<Monitoring>), HostError> {
+    pub(crate) async fn with_monitoring(self) -> Result<(Self, Option<Monitoring>), HostError> {
         let Some(address) = &self.monitoring.address else { return Ok((self, None)) };
         match self.monitor(address).await {
             Ok(monitoring) => Ok((self, Some(monitoring))),
@@ -101,7 +100,7 @@ impl Host {
     /// Opens a monitoring port on `host:port`. A port that other machines can reach requires TLS,
     /// and clients must present a token or a certificate from the cluster's CA. Without a TLS
     /// configuration, such a port can only be opened if the node already runs in insecure mode.
-    pub async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
+    pub(crate) async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
         let needs_tls = preflight::check_monitoring(address, self.node.spec.insecure, self.monitoring.tls.is_some())?;
         let listener = Tcp.listen(address).await;
         let listener =
@@ -159,7 +158,8 @@ impl Server {
                 )
                 .await
             } else if let path @ ("/livez" | "/readyz") = request.uri().path() {
-                // A kubelet has no credentials, so return the status code without the reason.
+                // Kubernetes health probes carry no credentials, so these paths must work without
+                // them. Reveal only the status code, not the explanation in the body.
                 text(self.respond(request.method(), path, Format::Prometheus).await.status(), "")
             } else {
                 let mut refusal =
@@ -207,7 +207,7 @@ impl Server {
         }
     }
 
-    /// Checks that the node can continue without a restart. The error is the reason why it cannot.
+    /// Fails with a reason if the node needs a restart.
     fn check_liveness(&self) -> Result<(), String> {
         match self.node.run_state() {
             RunState::Halted { why } => return Err(format!("the node halted: {why}")),
