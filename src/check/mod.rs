@@ -59,8 +59,8 @@ pub enum Property {
     LeaderCompleteness,
     /// All nodes apply the same commands in the same order.
     StateMachineSafety,
-    /// A leader only commits an entry if it is from the leader's own term and is durable on a
-    /// majority.
+    /// A leader only advances its commit index to an entry that is from its own term and is durable
+    /// on a majority.
     CommitOnQuorum,
     /// A committed entry is never removed.
     CommittedImmutable,

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_samples_from_consistent_members_never_contradict() {
+    fn revision_check_reports_no_divergence_for_members_with_same_history() {
         let mut rng = Rng::new(1);
         let revisions: Vec<u64> = std::iter::successors(Some(1), |last| Some(last + rng.below(2))).take(60).collect();
         let mut draw = || {

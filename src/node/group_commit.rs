@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_waits_for_recent_clients_to_write_again() {
+    fn group_commit_waits_for_as_many_new_writes_as_the_last_sync_covered() {
         let mut delay = GroupCommitDelay::default();
         assert_eq!(next_group_size(&mut delay, 8, 0, 7), 8, "all clients return");
         assert_eq!(next_group_size(&mut delay, 8, 5, 8), 13, "returning clients join the queued writes");

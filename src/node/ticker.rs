@@ -66,8 +66,8 @@ impl Ticker {
     }
 
     /// Consumes the next tick if it is due, and returns how late it is. If several ticks were
-    /// missed, they are delivered as one. No time is lost, because the Raft core tracks elapsed
-    /// time itself.
+    /// missed, they are delivered as one. The Raft core works out from the clock how far to advance
+    /// its timers.
     pub(super) fn take_due(&mut self, now: ClusterTime) -> Option<ClusterDuration> {
         let late = now.checked_duration_since(self.next_tick)?;
         self.next_tick += ClusterDuration::TICK * (late / ClusterDuration::TICK + 1);
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn idle_node_signals_periodic_tasks_once_per_second() {
+    fn ticker_reports_each_new_second_once_and_only_while_node_is_idle() {
         let mut ticker = Ticker::new(ClusterTime::ZERO);
         let mut begins = |now| {
             ticker.take_due(now);

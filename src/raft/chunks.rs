@@ -34,8 +34,9 @@ pub(super) struct SnapshotSender {
     in_flight: VecDeque<(u64, u64)>,
     /// The tick at which a chunk was last requested from disk, sent or acknowledged.
     active_at: Ticks,
-    /// The leader's heartbeat round at tick `active_at`. Messages arrive in order. If the follower
-    /// acknowledges a later round but not a chunk, that chunk is presumed lost.
+    /// The sequence number of the leader's latest heartbeat when a chunk was last requested, sent
+    /// or acknowledged. It tells a lost chunk from a slow one: messages arrive in order, so a
+    /// follower that answers a later heartbeat should already have received the chunk.
     active_round: u64,
 }
 

@@ -56,8 +56,8 @@ impl Raft {
     ///
     /// Each node's clock counts from the start of its process. If timestamps used it directly, a
     /// new leader with a longer uptime would make them jump and expire all client sessions. A new
-    /// leader instead continues from the last entry's timestamp, and adds the time that it has
-    /// observed since then.
+    /// leader instead continues from the last entry's timestamp, and adds at most the time that it
+    /// has observed since then.
     pub(super) fn log_time_us(&mut self, kind: EntryKind, local_us: u64) -> u64 {
         let snapshot_time = || self.snapshot.as_ref().map(|meta| meta.proposed_at_us);
         let last_us = self.log.last_proposed_at_us().or_else(snapshot_time).unwrap_or(0);

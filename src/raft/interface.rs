@@ -80,8 +80,8 @@ pub struct Options {
     /// total size is capped at 32 MiB.
     pub keep_entries: u64,
     /// The maximum bytes of applied entries to keep in memory. The limit applies only if the latest
-    /// snapshot is more than four times this size. A leader always keeps entries that a follower
-    /// still needs.
+    /// snapshot is more than four times this size. It never makes a leader evict entries that a
+    /// follower still needs.
     pub keep_in_memory_bytes: u64,
     /// Maximum bytes of entries passed to the state machine per batch.
     pub apply_bytes_max: u64,

@@ -547,7 +547,7 @@ mod tests {
     }
 
     #[test]
-    fn log_behaves_like_vec_under_random_operations() {
+    fn log_holds_same_entries_as_vec_after_random_operations() {
         for seed in 0..100 {
             let mut log = Log::recovered(Base::default(), Vec::new());
             let mut model = Vec::new();

@@ -29,8 +29,8 @@ pub(super) struct Progress {
     pub(super) lost_up_to: Index,
     pub(super) next_index: Index,
     pub(super) mode: ProgressMode,
-    /// A counter that is sent in requests and echoed in replies. It increases when `mode` changes,
-    /// so that the leader can recognize stale replies.
+    /// A counter that is sent in requests and echoed in replies, so that the leader can recognize
+    /// stale replies. It increases when `mode` changes, and with each snapshot chunk.
     pub(super) stream: u64,
     /// Whether a probe is in flight. Only meaningful in probe mode.
     pub(super) probing: bool,

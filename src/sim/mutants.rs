@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn no_mutant_is_active_by_default() {
+    fn no_deliberate_bug_is_enabled_by_default() {
         assert!(listed_names().iter().all(|name| !crate::util::mutants::on(name)));
     }
 

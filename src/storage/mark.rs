@@ -245,7 +245,7 @@ mod tests {
 
     /// Existing files must stay readable. Add a new format instead of changing these bytes.
     #[test]
-    fn mark_file_decodes_in_formats_1_and_2() {
+    fn last_acked_index_file_decodes_in_format_versions_1_and_2() {
         let record = MarkRecord { store: 3, last: LogPosition::new(7, 2), chain: Digest(9) };
         let slot = |format, payload: &[u8]| Slot { format, sequence: 5, payload: payload.to_vec() };
         let data = SlotData { record, boot: None, exact: false };

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn quarantine_survives_restarts_until_ended() {
+    fn data_loss_flag_persists_across_restarts_until_cleared() {
         let disk = MemoryDisk::new();
         let directory = tempfile::tempdir().unwrap();
         open(&disk, directory.path()).begin_quarantine("rolled back").unwrap();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn store_missing_entry_recorded_as_committed_is_quarantined() {
+    fn store_reports_data_loss_if_entry_recorded_as_committed_is_missing() {
         let disk = MemoryDisk::new();
         let directory = tempfile::tempdir().unwrap();
         let mut log = Log::default();

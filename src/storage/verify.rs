@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn intact_log_is_not_quarantined() {
+    fn verifying_intact_log_keeps_all_entries_and_reports_no_data_loss() {
         let log = log(9);
         let verified = verify_log(stored(&log, &log[8], 9));
         assert_eq!((verified.quarantine, verified.entries), (None, log.clone()));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn log_ending_before_its_recorded_last_index_is_quarantined() {
+    fn log_ending_before_its_recorded_last_index_is_reported_as_data_loss() {
         let log = log(9);
         let verified = verify_log(stored(&log[..6], &log[8], 4));
         assert_eq!(verified.quarantine.as_deref(), Some("the log ends at 6@1, its bounds say 9@1"));
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_mismatch_at_last_acknowledged_entry_quarantines_log() {
+    fn hash_mismatch_at_last_acknowledged_entry_is_reported_as_data_loss() {
         let log = log(9);
         let mut other = stored(&log, &log[8], 5);
         other.acknowledged = Some((LogPosition::new(5, 1), Digest(5)));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn log_with_gap_is_truncated_and_quarantined() {
+    fn log_with_gap_is_truncated_at_the_gap_and_reported_as_data_loss() {
         let mut holed = log(9);
         let last = holed[8].clone();
         let full = holed.clone();

@@ -92,7 +92,7 @@ mod tests {
     use super::{Purpose, check, is_loopback, is_same};
 
     #[test]
-    fn port_zero_and_wildcard_validity_depends_on_address_purpose() {
+    fn port_zero_is_only_for_listening_and_wildcard_host_cannot_be_advertised() {
         let accepted =
             |text| [Purpose::Listen, Purpose::Connect, Purpose::Advertise].map(|purpose| check(text, purpose).is_ok());
         for text in ["10.0.0.1:7001", "node-1.example_a.org.:1", "[::1]:7001", "[fe80::1%2]:65535"] {
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn equivalent_addresses_compare_equal() {
+    fn address_comparison_ignores_case_leading_zeros_and_localhost_spelling() {
         assert!(is_same("localhost:1", "127.0.0.1:01") && is_same("A:1", "a:1") && is_same("[::1]:1", "[0::1]:1"));
         assert!(!is_same("a:1", "a:2") && !is_same("", ""));
     }

@@ -105,7 +105,8 @@ impl ClockRate {
 /// Maps cluster time to the time on one node's clock.
 #[derive(Clone, Copy, Debug)]
 struct Drift {
-    /// The node's time when cluster time was `since_us`.
+    /// What the node's clock read when `rate` took effect, in microseconds. `since_us` is the
+    /// cluster time at that same moment.
     at_us: u64,
     since_us: u64,
     rate: ClockRate,

@@ -486,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn local_process_pause_is_not_blamed_on_the_peer() {
+    fn peer_silence_is_measured_afresh_after_local_process_pause() {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
         assert_eq!(pair.measure().0.due_since_us, SECOND);

@@ -132,7 +132,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn queue_map_behaves_like_btree_map(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
+        fn queue_map_returns_same_results_as_btree_map_for_random_operations(steps in prop::collection::vec((0..4_u8, 0..24_u8, any::<u8>()), 0..200)) {
             let mut ours = QueueMap::default();
             let mut tree = BTreeMap::new();
             for (step, key, value) in steps {

@@ -149,7 +149,7 @@ fn op_and_client(record: Option<&HistoryRecord>) -> (u64, String) {
 }
 
 #[test]
-fn recorder_renames_client_after_unknown_outcome() {
+fn history_recorder_gives_client_new_id_after_unknown_outcome() {
     let mut recorder = Recorder::new();
     let first = recorder.add_client();
     let second = recorder.add_client();

@@ -178,7 +178,7 @@ fn live_checker_detects_stale_read_and_lost_write() {
 }
 
 #[test]
-fn live_checker_tolerates_restarts_late_reports_and_quarantine() {
+fn live_checker_sees_no_violation_in_restart_late_report_or_known_data_loss() {
     let mut fixture = Fixture::with_reports(&[node(1), leader(3, 7)]);
     let mut restarted = node(1);
     restarted.status.epoch = Epoch(2);

@@ -209,7 +209,7 @@ fn checker_detects_vote_forgotten_after_restart() {
 
 /// A node restarts in quarantine, missing one committed entry.
 #[test]
-fn checker_rejects_leaving_quarantine_without_committed_entries() {
+fn checker_rejects_ending_data_loss_recovery_without_committed_entries() {
     let mut fixture = Fixture::new();
     fixture.elect();
     let first = entry(Digest(0), 1, 1, None);

@@ -24,7 +24,7 @@ fn amount(amount: i64) -> Bytes {
 }
 
 #[test]
-fn example_ledger_machine_tracks_balance() {
+fn example_ledger_sums_amounts_and_ignores_malformed_commands() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.apply(&amount(70), at(1)), 1_u64.to_le_bytes().as_slice());
     assert_eq!(ledger.apply(&amount(-30), at(2)), 2_u64.to_le_bytes().as_slice());
@@ -34,7 +34,7 @@ fn example_ledger_machine_tracks_balance() {
 }
 
 #[test]
-fn console_uses_custom_command_set() {
+fn console_parses_and_prints_commands_in_the_state_machines_own_syntax() {
     let ledger = Ledger::default().commands();
     let grammar = Grammar::new(ledger);
     let submit = Operation::Submit { command: amount(-30), via: None };
@@ -49,7 +49,7 @@ fn console_uses_custom_command_set() {
 }
 
 #[test]
-fn default_command_set_is_plain_text() {
+fn plain_text_commands_parse_verbatim_and_print_escaped_and_truncated() {
     let text = PlainText;
     for line in ["add 5", r"C:\new", "é", "0x02ff"] {
         let command = text.parse_command(&format!("{line} \r\n")).unwrap();
@@ -70,7 +70,7 @@ fn default_command_set_is_plain_text() {
 }
 
 #[test]
-fn by_name_finds_built_in_command_sets() {
+fn kv_and_plain_text_command_sets_are_found_by_name() {
     assert_eq!(machine::by_name("kv").name(), KvStore::default().commands().name());
     assert_eq!(machine::by_name(PlainText.name()).name(), PlainText.name());
 }

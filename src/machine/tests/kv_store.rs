@@ -26,7 +26,7 @@ fn filled(lines: &[&str]) -> KvStore {
 }
 
 #[test]
-fn kv_commands_produce_expected_replies() {
+fn kv_get_set_cas_delete_and_incr_reply_with_result_or_reason_for_failure() {
     let mut store = KvStore::new();
     let lines = [
         ("GET k", "(no such key)"),
@@ -60,7 +60,7 @@ fn kv_commands_produce_expected_replies() {
 }
 
 #[test]
-fn list_query_respects_key_order_prefix_and_limits() {
+fn list_query_returns_sorted_prefix_matches_up_to_count_and_size_limits() {
     let mut store = filled(&["SET b 2", "SET a/2 y", "SET a/1 x", "SET a 1", "SET '\\xff' z"]);
     assert_eq!(run(&mut store, "LIST a/"), "a/1 = x\na/2 = y");
     assert_eq!(run(&mut store, "LIST a 2"), "a = 1\na/1 = x\n(and more)");
@@ -146,7 +146,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
-    fn kv_store_handles_arbitrary_bytes_deterministically(
+    fn two_kv_stores_give_same_replies_and_digest_for_same_arbitrary_bytes(
         requests in prop::collection::vec((prop::option::of(few_keys()), prop::collection::vec(any::<u8>(), 0..40), any::<bool>()), 0..20),
     ) {
         let mut one = KvStore::new();

@@ -87,7 +87,7 @@ fn retried_session_command_returns_cached_reply() {
 }
 
 #[test]
-fn session_commands_may_arrive_out_of_order() {
+fn out_of_order_session_commands_are_each_applied_exactly_once() {
     let mut replica = Replica::new();
     let session = replica.open();
     for number in [3, 1, 4, 2] {
@@ -180,7 +180,8 @@ fn snapshot_without_sessions_equals_state_machine_snapshot() {
     let mut state = empty();
     state.restore(&mut old_body.as_slice()).unwrap();
     assert_eq!((state.digest(), body(&state)), (machine.digest(), old_body));
-    // A body that is too short to hold the session table's magic prefix must give an error.
+    // A body shorter than the session table's magic prefix is passed on to the state machine.
+    // `KvStore` rejects this one.
     let mut bare = empty();
     assert!(bare.restore(&mut &b"cut"[..]).is_err());
 }
@@ -212,7 +213,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(128) })]
 
     #[test]
-    fn replicas_agree_after_snapshot_restore(entries in entries(), restart in 0..120_usize) {
+    fn replica_restored_from_snapshot_gives_same_session_replies_and_digest(entries in entries(), restart in 0..120_usize) {
         let mut one = Replica::new();
         let mut other = Replica::new();
         let mut opened = Vec::new();

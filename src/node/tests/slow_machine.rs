@@ -142,7 +142,7 @@ fn slow_commands_do_not_delay_heartbeats() {
 }
 
 #[test]
-fn read_and_freeze_requests_are_served_between_slow_commands() {
+fn local_reads_and_backups_are_served_between_slow_commands() {
     let mut cluster = SlowCluster::new(|options| options.snapshot_entries = 4);
     cluster.submit(1..9);
     let query = Bytes::new();

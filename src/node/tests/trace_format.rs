@@ -68,7 +68,7 @@ fn trace_records_serialize_to_expected_json() {
 }
 
 #[test]
-fn boot_trace_record_describes_recovered_state() {
+fn startup_trace_line_lists_recovered_term_vote_and_log_range() {
     let mut chain = Digest::default();
     let entries = [2, 2, 3].into_iter().zip(1..).map(|(term, index)| {
         let position = LogPosition::new(index, term);

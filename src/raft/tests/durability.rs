@@ -77,7 +77,7 @@ fn single_voter_becomes_leader_only_after_its_vote_is_durable() {
 }
 
 #[test]
-fn vote_request_waits_for_log_sync() {
+fn vote_request_is_sent_only_once_log_and_own_vote_are_durable() {
     let mut cores = three_nodes(&[1]);
     cores.hold_disk(n(1));
     cores.inject_append(n(2), n(1), 1, append(&[1, 1, 1], 1, 3, 0));
@@ -142,7 +142,7 @@ fn syncing_truncated_entries_does_not_mark_their_replacements_durable() {
 }
 
 #[test]
-fn rewritten_entries_need_their_own_sync() {
+fn truncated_then_rewritten_entry_is_not_durable_until_synced_again() {
     // Entry A is overwritten by B, then by A again. Completing the first write of A must not mark
     // the second copy of A as durable.
     let mut cores = three_nodes(&[1]);
@@ -355,7 +355,7 @@ fn node_that_knows_which_entries_it_lost_votes_as_if_it_had_them() {
 }
 
 #[test]
-fn quarantine_ends_when_restored_log_is_durable() {
+fn node_stops_reporting_data_loss_once_resent_entries_are_durable() {
     let mut cores = Cores::new(3);
     cores.set_log(n(2), &[1, 1, 2, 2]);
     cores.lose_exactly_from(n(2), Index(2));

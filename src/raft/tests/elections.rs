@@ -22,7 +22,7 @@ fn kinds(cores: &Cores, from: NodeId) -> Vec<MessageKind> {
 }
 
 #[test]
-fn pre_vote_leaves_voter_unchanged() {
+fn granting_pre_vote_changes_neither_term_nor_vote_nor_election_timer() {
     let mut cores = Cores::new(3);
     cores.tick(n(1), 10);
     let before = cores.status(n(1));
@@ -107,7 +107,7 @@ fn starting_pre_vote_forgets_leader_and_earlier_votes() {
 }
 
 #[test]
-fn pre_candidates_do_not_block_each_other() {
+fn followers_using_pre_vote_elect_new_leader_after_leader_crashes() {
     // A pre-candidate must forget the dead leader. Otherwise it would refuse every other candidate
     // forever (etcd#8334).
     let mut cores = cluster_with_leader();
@@ -144,7 +144,7 @@ fn follower_grants_pre_vote_to_its_restarted_leader() {
 }
 
 #[test]
-fn stale_leader_learns_newer_term() {
+fn leader_steps_down_when_heartbeat_reply_carries_higher_term() {
     let mut cores = cluster_with_leader();
     // Put n3 in a higher term, as if it had campaigned while cut off. It now rejects the leader's
     // heartbeats.
@@ -184,7 +184,7 @@ fn run_with_links(cores: &mut Cores, keep: &[(u64, u64)]) -> Option<NodeId> {
 }
 
 #[test]
-fn partial_partition_elects_well_connected_node() {
+fn partial_partition_elects_a_node_that_reaches_a_majority() {
     // The leader n1 can reach only n2. Nodes n2, n3 and n4 reach each other, and n5 reaches only
     // n4.
     let mut cores = Cores::new(5);
@@ -227,7 +227,7 @@ fn follower_that_cannot_receive_does_not_disrupt_leader() {
 }
 
 #[test]
-fn leader_without_quorum_stops_sending() {
+fn isolated_leader_steps_down_aborts_reads_and_stops_heartbeats() {
     let mut cores = cluster_with_leader();
     let read = cores.read(n(1));
     cores.wire.clear();
@@ -421,7 +421,7 @@ fn election_timeouts_vary_but_are_reproducible_from_seed() {
 }
 
 #[test]
-fn cluster_survives_a_clock_jump() {
+fn cluster_has_a_leader_after_follower_clock_jumps_far_ahead() {
     let mut cores = cluster_with_leader();
     cores.tick(n(2), 100_000);
     cores.stabilize();

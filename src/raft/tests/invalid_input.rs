@@ -78,7 +78,7 @@ fn only_the_node_with_diverged_state_machine_halts() {
 }
 
 #[test]
-fn follower_with_matching_state_keeps_running() {
+fn follower_does_not_halt_when_its_state_digest_matches_the_leader() {
     let mut cores = three_nodes(&[]);
     let (meta, _) = snapshot(&[1; 2], 3);
     let sent = AppendEntries { applied: Some((Index(2), meta.digest)), ..append(&[1; 3], 0, 3, 3) };

@@ -101,7 +101,7 @@ fn restarted_node_refuses_votes_until_leader_lease_expires() {
 }
 
 #[test]
-fn overdue_ticks_do_not_make_follower_break_leader_lease() {
+fn follower_resuming_from_pause_elects_no_rival_during_leader_lease() {
     let mut cores = cluster_with_leader();
     // n2 was paused. On resuming, it handles a new heartbeat before its overdue tick.
     cores.node_mut(n(2)).clock_us += 5 * TICK_US;

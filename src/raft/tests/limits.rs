@@ -7,7 +7,7 @@ use crate::raft::{EntryKind, Input, MessageKind, NodeId, Proposal, Ticket};
 use crate::raft::tests::cores::{Cores, n};
 
 #[test]
-fn stuck_follower_cannot_postpone_snapshot_past_byte_limit() {
+fn leader_snapshots_past_byte_limit_despite_unfinished_snapshot_transfer() {
     let mut cores = Cores::with(3, |options| {
         options.snapshot_bytes = 10_000;
         options.keep_entries = 0;
@@ -46,7 +46,7 @@ fn propose_at(cores: &mut Cores, id: NodeId, proposed_at_us: u64) -> u64 {
 }
 
 #[test]
-fn new_leader_continues_from_last_entry_timestamp() {
+fn new_leader_timestamps_continue_from_last_entry_whatever_its_clock() {
     for clock_us in [5, 3 * HOUR_US] {
         let mut cores = Cores::new(3);
         cores.elect(n(1));

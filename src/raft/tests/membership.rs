@@ -159,7 +159,7 @@ fn new_leader_completes_interrupted_membership_change() {
 }
 
 #[test]
-fn truncation_restores_previous_configuration() {
+fn truncating_uncommitted_membership_change_restores_previous_voters() {
     let mut cores = cluster_with_leader(3);
     cores.isolate(n(1));
     cores.change_members(n(1), [remove(2)]);
@@ -312,7 +312,7 @@ fn node_votes_for_candidate_missing_from_its_configuration() {
 }
 
 #[test]
-fn removed_node_is_notified_and_stays_quiet() {
+fn removed_node_learns_of_removal_after_partition_and_stops_campaigning() {
     let mut cores = cluster_with_leader(3);
     cores.isolate(n(3));
     cores.change_members(n(1), [remove(3)]);

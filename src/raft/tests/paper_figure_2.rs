@@ -39,7 +39,7 @@ fn new_node_has_term_zero_no_vote_and_empty_log() {
 
 /// "Persistent state on all servers (updated on stable storage before responding to RPCs)."
 #[test]
-fn persistent_state_survives_crash() {
+fn term_vote_and_log_are_unchanged_after_crash_and_restart() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.inject(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
     assert_eq!(hard_state_of(&cores, 1), HardState { current_term: Term(5), voted_for: Some(n(2)) });
@@ -54,7 +54,7 @@ fn persistent_state_survives_crash() {
 /// Persistent state is "updated on stable storage before responding to RPCs", so replies wait for
 /// the sync.
 #[test]
-fn replies_wait_for_disk_sync() {
+fn vote_and_append_replies_are_sent_only_after_disk_sync() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.hold_disk(n(1));
     cores.inject(n(2), n(1), 5, request_vote(LogPosition::new(1, 1)));
@@ -238,7 +238,7 @@ fn higher_term_converts_node_to_follower() {
 /// "Respond to RPCs from candidates and leaders." A follower initiates no messages (§5.2:
 /// "followers are passive").
 #[test]
-fn follower_only_responds_to_requests() {
+fn follower_sends_only_replies_before_its_election_timeout() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.tick(n(1), 14);
     assert!(cores.wire.is_empty());
@@ -368,7 +368,7 @@ fn leader_sends_initial_and_periodic_heartbeats() {
 /// "If command received from client: append entry to local log, respond after entry applied to
 /// state machine (§5.3)."
 #[test]
-fn command_is_appended_then_applied() {
+fn leader_appends_command_at_once_and_applies_it_after_replication() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     let ticket = cores.propose(n(1), "x");
     let position = LogPosition::new(3, 2);

@@ -253,7 +253,7 @@ fn follower_learns_commit_index_from_next_message() {
 /// command", and "the logs are identical in all preceding entries". The hash chain verifies this,
 /// and a violation halts the node.
 #[test]
-fn hash_chain_mismatch_halts_node() {
+fn follower_halts_if_previous_entry_has_same_term_but_different_hash() {
     let mut cores = three_nodes();
     cores.observer.checker.violations_are_expected = true;
     let mut other = append(&[1, 1], 1, 2, 0);
@@ -408,7 +408,7 @@ fn three_heartbeats_fit_in_election_timeout() {
 /// "Each server takes snapshots independently, covering just the committed entries in its log",
 /// with "the last included index", "the last included term" and "the latest configuration".
 #[test]
-fn snapshot_records_applied_state_and_position() {
+fn snapshot_holds_applied_commands_last_index_term_and_configuration() {
     let mut cores = Cores::led_by_n1(3, &[1, 1]);
     cores.isolate(n(2));
     cores.propose(n(2), "lost");

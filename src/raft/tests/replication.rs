@@ -296,7 +296,7 @@ fn leader_sends_snapshot_when_backtracking_reaches_compacted_entries() {
 }
 
 #[test]
-fn replication_mode_change_clears_in_flight_messages() {
+fn leader_resets_in_flight_counts_when_follower_rejects_or_restarts() {
     let mut cores = Cores::led_by_n1(3, &[1]);
     for _ in 0..5 {
         cores.propose(n(1), "0123456789");
@@ -367,7 +367,7 @@ fn heartbeat_reply_switches_follower_from_probing_to_replicating() {
 }
 
 #[test]
-fn malformed_entries_are_ignored() {
+fn append_entries_with_index_gaps_or_impossible_terms_is_ignored() {
     let good = append(&[1, 1, 2, 2], 1, 4, 0);
     let gap = with_entries(&good, |entries| drop(entries.remove(1)));
     let far = with_entries(&good, |entries| drop(entries.remove(0)));
@@ -509,7 +509,7 @@ fn batched_apply_passes_each_entry_to_state_machine_once() {
 }
 
 #[test]
-fn ack_from_quarantined_follower_does_not_advance_commit_index() {
+fn ack_from_follower_reporting_data_loss_does_not_advance_commit_index() {
     let mut cores = cluster_with_logs(&[&[1], &[1], &[1]]);
     cores.campaign(n(1));
     cores.deliver_where(|message| message.message.kind() == MessageKind::RequestVote);

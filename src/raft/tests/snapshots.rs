@@ -231,7 +231,7 @@ fn snapshot_conflicting_with_committed_entry_halts_node() {
 }
 
 #[test]
-fn snapshot_install_is_atomic() {
+fn received_snapshot_changes_log_and_commit_index_only_once_synced() {
     let snapshot = snapshot(&[1, 1, 2], 3);
     for crash in [false, true] {
         let mut cores = three_nodes(&[1, 1, 1, 1, 1, 1]);
@@ -303,7 +303,7 @@ fn newer_snapshot_waits_until_current_install_finishes() {
 }
 
 #[test]
-fn snapshot_transfer_survives_loss_and_restart() {
+fn snapshot_transfer_completes_despite_lost_chunks_and_follower_restart() {
     let mut cores = cluster_needing_snapshot();
     cores.tick(n(1), 5);
     // Exchange messages until n3 has rejected a heartbeat and received the first chunk.
@@ -593,7 +593,7 @@ fn entries_evicted_from_memory_stay_on_disk() {
 }
 
 #[test]
-fn leader_keeps_entries_for_unresponsive_follower() {
+fn leader_keeps_entries_in_memory_that_an_unreachable_follower_needs() {
     let mut cores = cluster_with_evicted_entries(Some(n(3)));
     cores.heal();
     cores.run(40);
@@ -676,7 +676,7 @@ fn snapshot_messages_with_impossible_values_are_ignored() {
 }
 
 #[test]
-fn next_snapshot_of_large_state_waits_for_proportional_log_growth() {
+fn interval_between_snapshots_grows_with_state_machine_size() {
     let mut cores = Cores::with(1, |options| options.snapshot_entries = 2);
     cores.elect(n(1));
     // The test state machine stores every command, so its state grows by 3 MiB per entry.

@@ -247,7 +247,7 @@ fn leadership_transfer_bypasses_pre_vote_and_leader_stickiness() {
 }
 
 #[test]
-fn leadership_transfer_election_obeys_normal_voting_rules() {
+fn leadership_transfer_vote_is_refused_if_already_cast_or_log_is_behind() {
     let mut cores = cluster_with_leader(3);
     let last = cores.status(n(3)).last;
     cores.tick(n(3), 40);

@@ -128,7 +128,7 @@ fn log_version_upgrade_does_not_invalidate_pending_membership_change() {
 }
 
 #[test]
-fn entry_kinds_already_in_log_stay_allowed_after_restart() {
+fn restarted_leader_opens_sessions_if_log_already_has_session_entries() {
     let mut cores = Cores::new(3);
     cores.elect(n(1));
     assert!(try_open_session(&mut cores, 1, 101));

@@ -55,7 +55,7 @@ fn write(path: &Path, replaces: bool) -> Result<Backup, StorageError> {
 /// Backups are kept for years. If this test fails, add a new format version instead of updating the
 /// expected bytes.
 #[test]
-fn backup_format_is_stable() {
+fn backup_file_matches_golden_bytes_and_reads_back() {
     let root = temp_root();
     let path = root.path().join("a.backup");
     let written = write(&path, false).unwrap();

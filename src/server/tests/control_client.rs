@@ -212,7 +212,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
 }
 
 #[tokio::test]
-async fn strings_from_a_node_are_sanitized() {
+async fn client_escapes_control_characters_in_strings_from_a_node() {
     const EVIL: &str = "\u{1b}]52;c;AAAA\u{7}\u{9b}2J\u{202e}\r\n";
     let evil = || EVIL.to_owned();
     let mut node = ScriptedNode::new().await;

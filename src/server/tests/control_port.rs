@@ -234,7 +234,7 @@ async fn session_cannot_be_joined_with_a_different_token() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn repeated_request_executes_once() {
+async fn request_resent_with_same_id_in_same_session_executes_once() {
     mutants::activate_from_env();
     let fixture = ServerFixture::new(NO_KEYS, None);
     let greeting = operator();
@@ -335,7 +335,7 @@ async fn reply_cache_evicts_oldest_disconnected_sessions_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_with_outdated_precondition_is_refused() {
+async fn request_is_refused_if_node_has_since_lost_leadership_or_restarted() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(operator()).await.unwrap();
     let led = Precondition { term: Term(7), role: Role::Leader, ..follower_precondition() };

@@ -55,7 +55,7 @@ fn disk(number: u64, us: u64, ttl_ms: u64) -> Fault {
 }
 
 #[test]
-fn disk_faults_last_as_long_as_their_leases() {
+fn injected_disk_stall_and_disk_full_each_end_at_their_own_ttl() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let full = Fault { disk_delay_us: None, disk_full: true, ..disk(2, 0, 2_000) };
     for fault in [disk(1, STALLED_US, 1_000), full] {
@@ -119,7 +119,7 @@ fn fault_lease_expires_when_its_session_goes_silent() {
 }
 
 #[test]
-fn fault_lease_can_be_renewed_and_replaced() {
+fn reinjecting_fault_with_same_id_extends_ttl_and_replaces_its_rules() {
     let mut leases = leases();
     leases.activate(7, "cora", &cut(1, 1_000), 0).unwrap();
     assert_eq!(leases.activate(7, "cora", &cut(1, 1_000), 900), Ok(true));
@@ -131,7 +131,7 @@ fn fault_lease_can_be_renewed_and_replaced() {
 }
 
 #[test]
-fn later_injected_faults_override_earlier_ones() {
+fn newer_injected_fault_overrides_older_one_until_it_ends() {
     let mut leases = leases();
     leases.activate(7, "cora", &loss(1, 100), 0).unwrap();
     leases.activate(8, "carl", &loss(1, 900), 0).unwrap();

@@ -39,7 +39,7 @@ fn enabling_text_trace_does_not_change_run() {
 
 #[test]
 #[ignore = "slow"]
-fn different_seeds_give_different_fingerprints() {
+fn different_seeds_give_different_simulation_runs() {
     let fingerprints: std::collections::BTreeSet<u64> =
         (0..20).map(|seed| run(seed, Profile::Crash, &Limits::default()).fingerprint).collect();
     assert_eq!(fingerprints.len(), 20);
@@ -55,6 +55,6 @@ fn removing_faults_from_plan_leaves_other_faults_unchanged() {
 }
 
 #[test]
-fn passing_seed_is_not_shrunk() {
+fn shrinking_returns_nothing_for_seed_without_violation() {
     assert!(shrink(1, Profile::Quiet, &Limits::default(), 10).is_none());
 }

@@ -91,7 +91,7 @@ fn client_histories_are_linearizable() {
 /// Edits a valid history so that one read returns a stale value. The checker must catch this.
 #[test]
 #[ignore = "slow"]
-fn injected_stale_read_is_detected() {
+fn linearizability_check_detects_stale_read_edited_into_simulated_history() {
     let mut caught = 0;
     for seed in 0..20 {
         let mut records = history(seed);
@@ -203,7 +203,7 @@ fn trace_checker_rejects_a_rolled_back_disk() {
 
 #[test]
 #[ignore = "slow"]
-fn recording_does_not_change_run() {
+fn recording_traces_and_history_leaves_simulated_events_unchanged() {
     for seed in [3, 4, 8] {
         let mut lines = 0;
         let mut records = 0;

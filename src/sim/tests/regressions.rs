@@ -22,7 +22,7 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
 
 #[test]
 #[ignore = "slow"]
-fn rare_situations_are_reached_without_violations() {
+fn each_regression_seed_reaches_its_listed_situation_without_violation() {
     assert_eq!(SEEDS.map(|(situation, _)| situation), Situation::RARE);
     for (situation, seed) in SEEDS {
         let report = run(seed, Profile::Everything, &Limits::default());
@@ -52,6 +52,6 @@ fn find_a_seed_for_each_rare_situation() {
 }
 
 #[test]
-fn quarantine_may_end_without_later_term_commits() {
+fn checker_lets_data_loss_recovery_end_without_commits_of_later_terms() {
     assert_eq!(run(444_243_070, Profile::Everything, &Limits::default()).violation, None);
 }

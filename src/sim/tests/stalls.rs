@@ -142,7 +142,7 @@ impl Tally {
 }
 
 #[test]
-fn stalls_are_explained_and_suggested_remedies_end_them() {
+fn blocked_writes_get_true_diagnosis_and_remedy_in_99_percent_of_cases() {
     let wanted = from_env("STALLS", sweep(3, STALLS));
     let first_seed = from_env("STALLS_FROM", 0) as u64;
     let mut tally = Tally::default();

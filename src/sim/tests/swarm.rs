@@ -17,7 +17,7 @@ fn batch(profile: Profile, seeds: std::ops::Range<u64>) -> SwarmTotals {
 }
 
 #[test]
-fn quiet_profile_serves_clients_without_faults() {
+fn fault_free_simulation_injects_no_faults_and_answers_client_requests() {
     let batch = batch(Profile::Quiet, 0..sweep(1, 10));
     assert_eq!(batch.faults, 0);
     assert!(batch.answered > sweep(100, 1_000), "{}", batch.answered);

@@ -60,7 +60,7 @@ macro_rules! for_every_store {
 }
 
 for_every_store!(
-    vote_cannot_be_changed,
+    store_rejects_second_vote_in_same_term_and_decreasing_term,
     invalid_write_poisons_store,
     injected_error_poisons_store,
     different_membership_is_rejected,
@@ -69,7 +69,7 @@ for_every_store!(
     stalled_write_resumes_when_healed,
 );
 
-fn vote_cannot_be_changed(fixture: &dyn Fixture) {
+fn store_rejects_second_vote_in_same_term_and_decreasing_term(fixture: &dyn Fixture) {
     let mut log = Log::default();
     let mut store = fixture.open();
     put(store.as_mut(), &[log.vote(5, Some(2))]);
@@ -297,7 +297,7 @@ fn memory_store_recovers_prefix_of_writes_after_crash() {
 }
 
 #[test]
-fn memory_store_detects_corruption() {
+fn memory_store_reports_lost_entries_corrupt_entries_and_lost_vote() {
     let filled = || {
         let disk = MemoryDisk::new();
         let mut log = Log::default();

@@ -111,7 +111,7 @@ fn term_and_vote_survive_process_crash_then_power_loss() {
 }
 
 #[test]
-fn acknowledged_position_survives_process_crash_then_power_loss() {
+fn last_acked_index_stays_readable_after_process_crash_then_power_loss() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -183,7 +183,7 @@ const STEPS: [Step; 13] = [
 ];
 
 #[test]
-fn acknowledged_position_after_crash_is_recent_and_within_log() {
+fn last_acked_index_after_power_loss_is_between_last_sync_and_log_end() {
     let files = RecordedFiles::default();
     let mut now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -257,7 +257,7 @@ fn acknowledged_position_after_crash_is_recent_and_within_log() {
 }
 
 #[test]
-fn acknowledged_position_is_exact_after_process_crash() {
+fn unsynced_update_of_last_acked_index_is_kept_after_process_crash() {
     let files = RecordedFiles::default();
     let now = Instant::now();
     let mut mark = Mark::create(&files, path(), record(0), now).unwrap();
@@ -271,7 +271,7 @@ fn acknowledged_position_is_exact_after_process_crash() {
 /// One of the two stored copies of the last acknowledged position must always be durable, even
 /// across repeated crashes and restarts.
 #[test]
-fn acknowledged_position_survives_repeated_crashes() {
+fn last_acked_index_never_decreases_across_repeated_power_losses() {
     let mut disks = vec![RecordedFiles::default()];
     let now = Instant::now();
     Mark::create(&disks[0], path(), record(0), now).unwrap();
@@ -331,7 +331,7 @@ fn snapshot_write_is_atomic_across_crashes() {
 /// Two threads can write the same snapshot at once: after a node restarts within the same process,
 /// a thread from its previous run may still be writing.
 #[test]
-fn concurrent_snapshot_writers_do_not_interfere() {
+fn two_concurrent_writers_of_same_snapshot_leave_one_intact_file() {
     let body = vec![7_u8; 100_000];
     let files = RecordedFiles::default();
     let snapshots = || SnapshotFiles::new(Arc::new(files.clone()), PathBuf::from("folder/snap"));

@@ -44,7 +44,7 @@ fn same_seed_gives_same_disk_faults() {
 
 /// Requests and crashes use separate random streams, so neither affects the other.
 #[test]
-fn extra_disk_requests_do_not_change_crash_outcomes() {
+fn simulated_crash_loses_same_writes_regardless_of_earlier_disk_requests() {
     let rules =
         DiskRules { torn_tail: TornTail { lost_per_million: 500_000, torn_per_million: 0 }, ..DiskRules::default() };
     let mut quiet = disk(3, rules.clone());
@@ -67,7 +67,7 @@ fn disk_delay_stays_within_configured_latency_and_jitter() {
 }
 
 #[test]
-fn nth_request_rule_fails_exactly_one_disk_request() {
+fn fault_rule_for_third_sync_fails_that_sync_and_no_other_request() {
     let failures = vec![Failure { kind: Kind::Sync, when: When::Nth(3) }];
     let mut disk = disk(1, DiskRules { failures, ..DiskRules::default() });
     let failed: Vec<_> = outcomes(&mut disk, 40)

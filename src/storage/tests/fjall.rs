@@ -16,7 +16,7 @@ use crate::support::wait::until;
 // Tests of log corruption.
 
 #[test]
-fn truncated_journal_quarantines_store() {
+fn store_with_truncated_journal_keeps_log_prefix_and_reports_data_loss() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
@@ -28,7 +28,7 @@ fn truncated_journal_quarantines_store() {
 }
 
 #[test]
-fn zeroed_journal_sector_quarantines_store() {
+fn store_with_zeroed_journal_sector_keeps_log_prefix_and_reports_data_loss() {
     for (cut, kept) in [(8, 8), (9, 8), (0, 0), (19, 18)] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -39,7 +39,7 @@ fn zeroed_journal_sector_quarantines_store() {
 }
 
 #[test]
-fn flipped_journal_bit_quarantines_store() {
+fn store_with_flipped_journal_bit_keeps_log_prefix_and_reports_data_loss() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let bytes = journal_bytes(&dir);
@@ -116,7 +116,7 @@ fn truncating_unacknowledged_journal_tail_keeps_acknowledged_entries() {
 }
 
 #[test]
-fn missing_keyspace_quarantines_store() {
+fn store_with_deleted_keyspace_opens_with_empty_log_and_reports_data_loss() {
     for keyspace in ["1", "2"] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -126,7 +126,7 @@ fn missing_keyspace_quarantines_store() {
 }
 
 #[test]
-fn missing_or_empty_database_quarantines_store() {
+fn store_with_missing_or_empty_database_reports_data_loss() {
     for emptied in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -140,7 +140,7 @@ fn missing_or_empty_database_quarantines_store() {
 }
 
 #[test]
-fn missing_database_file_is_harmless_or_quarantines_store() {
+fn store_missing_any_database_file_recovers_fully_or_reports_data_loss() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let files: Vec<_> = tree(&dir.join("db")).into_iter().filter(|(path, _)| path.is_file()).collect();
@@ -161,7 +161,7 @@ fn missing_database_file_is_harmless_or_quarantines_store() {
 /// Replaces a node's database with one from a diverged copy of the node. Every entry verifies and
 /// the log is long enough, but it isn't the log that the node acknowledged.
 #[test]
-fn store_is_quarantined_if_log_differs_from_what_it_acknowledged() {
+fn store_reports_data_loss_if_log_differs_from_what_it_acknowledged() {
     let root = temp_root();
     let (dir, log) = populated_node_dir(root.path());
     let other = root.path().join("other");
@@ -177,7 +177,7 @@ fn store_is_quarantined_if_log_differs_from_what_it_acknowledged() {
 }
 
 #[test]
-fn store_is_quarantined_if_acknowledged_position_is_unreadable() {
+fn store_reports_data_loss_if_last_acked_index_is_unreadable() {
     for missing in [false, true] {
         let root = temp_root();
         let (dir, log) = populated_node_dir(root.path());
@@ -270,7 +270,7 @@ fn corrupt_snapshot_is_not_loaded() {
 }
 
 #[test]
-fn corrupt_snapshot_is_harmless_if_log_is_uncompacted() {
+fn store_drops_corrupt_snapshot_and_recovers_from_uncompacted_log() {
     let root = temp_root();
     let (dir, mut log) = with_snapshot(root.path(), 0);
     overwrite(&body(&dir), 5, b"?");
@@ -398,7 +398,7 @@ fn reopening_store_repeatedly_leaves_no_extra_files() {
 }
 
 #[test]
-fn leader_imposed_quarantine_survives_restart() {
+fn data_loss_reported_by_leader_is_still_flagged_after_restart() {
     let root = temp_root();
     let (dir, _) = populated_node_dir(root.path());
     open(&dir).begin_quarantine("the leader says so").unwrap();

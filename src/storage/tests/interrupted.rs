@@ -80,8 +80,11 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
     steps
 }
 
-/// Performs the scripted writes until they finish or the simulated power failure occurs. Returns
-/// the expected log without and with the interrupted write.
+/// Opens the store in `dir` and performs the writes from `script`. Stops early if `budget` runs out
+/// of file operations, which simulates a power failure.
+///
+/// Returns two logs: one with only the acknowledged writes, and one that also has the interrupted
+/// write. They are equal if no call to `persist` was interrupted.
 fn run(dir: &Path, budget: &Budget) -> (Log, Log) {
     let mut acknowledged = Log::default();
     let Ok(mut store) = open_with(dir, budget) else { return (acknowledged.clone(), acknowledged) };
@@ -183,7 +186,7 @@ fn store_recovers_same_state_after_interrupted_open() {
 
 /// An interrupted `end_quarantine` must either take full effect or none.
 #[test]
-fn ending_quarantine_is_atomic() {
+fn crash_while_clearing_data_loss_flag_keeps_restored_log_intact() {
     let root = temp_root();
     let template = fresh(root.path());
     put(&mut open_with(&template, &Budget::unlimited()).unwrap(), &[Log::default().append(1, 5, 10)]);
@@ -232,7 +235,9 @@ fn store_writes_vote_then_entries_then_acknowledged_position() {
             let mut seen = seen.lock().unwrap();
             let in_order = match path.strip_prefix(&dir).ok().and_then(|path| path.iter().next()?.to_str()) {
                 Some("fence") => !is_in_log,
-                // Old snapshot bodies are removed last, after the new end of the log is recorded.
+                // The `snap` directory may change at two points: before the write reaches the log
+                // (to add the new snapshot), or after the `mark` file has recorded the log's new
+                // end (to delete old snapshots).
                 Some("snap") => !is_in_log || seen.contains(&"mark"),
                 Some("mark") => is_in_log,
                 _ => false,

@@ -49,7 +49,7 @@ fn only_first_store_id_of_each_peer_is_accepted() {
 }
 
 #[test]
-fn peers_file_records_latest_incarnation_of_each_peer() {
+fn peers_file_keeps_highest_start_count_seen_for_a_peer() {
     let files = RecordedFiles::default();
     let known = open(&files).unwrap();
     for (epoch, newest) in [(3, 3), (2, 3), (5, 5)] {
@@ -61,7 +61,7 @@ fn peers_file_records_latest_incarnation_of_each_peer() {
 }
 
 #[test]
-fn peers_file_records_own_recent_incarnations() {
+fn peers_file_keeps_last_32_starts_of_its_own_node() {
     let files = RecordedFiles::default();
     for epoch in 1..=40 {
         open(&files).unwrap().record_incarnation(Epoch(epoch)).unwrap();

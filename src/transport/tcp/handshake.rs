@@ -84,8 +84,8 @@ impl PeerHello {
         self.is_cluster_id_request() && self.boot == 1
     }
 
-    /// Strips this hello down to the cluster id and the node ids. A joining node is not allowed to
-    /// see the other fields.
+    /// Clears the fields that a joining node is not allowed to see. The protocol versions, the
+    /// cluster id and the node ids remain.
     fn into_introduction(self) -> Self {
         Self { store: 0, epoch: Epoch::ZERO, boot: 0, control: String::new(), nonce: 0, metadata: Bytes::new(), ..self }
     }

@@ -107,9 +107,12 @@ impl NodeInfo {
         Self { membership, ..self.clone() }
     }
 
-    /// Whether this metadata lists a start with the same epoch as `incarnation` but a different
-    /// boot id. `incarnation` is a previously seen start of the same node. Such a conflict means
-    /// that the node's data directory was copied.
+    /// Whether the sender's list of its own starts conflicts with `incarnation`, a start of that
+    /// node that was seen earlier.
+    ///
+    /// Each start increments a counter on disk (the epoch) and picks a random boot id. Two boot ids
+    /// for one epoch therefore mean that the node was started from two copies of its data
+    /// directory.
     pub(crate) fn contradicts(&self, incarnation: Incarnation) -> bool {
         let recorded = ShortIncarnation::of(incarnation);
         self.incarnations.iter().any(|ShortIncarnation(epoch, boot)| *epoch == recorded.0 && *boot != recorded.1)
@@ -208,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn node_info_detects_different_boot_id_in_same_epoch() {
+    fn same_start_count_with_different_boot_id_is_reported_as_conflict() {
         let info = NodeInfo::new(&[incarnation(1, 10), incarnation(3, 30)], Vec::new(), String::new());
         assert!(info.contradicts(incarnation(1, 11)) && !info.contradicts(incarnation(1, 10)));
         assert!(!info.contradicts(incarnation(2, 11)), "an unlisted epoch is no contradiction");

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn old_epoch_refusal_from_removed_member_is_ignored() {
+    fn node_ignores_removed_member_that_refuses_its_data_as_outdated() {
         let mut refusals = Refusals::default();
         refusals.refused(
             NodeId(2),

@@ -213,8 +213,8 @@ impl Roster {
     /// announced only if this node has no other address.
     pub(super) fn own_membership(&self, listen_address: &str) -> Option<Membership> {
         let state = lock(&self.state);
-        // A removed node still announces its address. The leader needs that address to tell the
-        // node that its removal is committed.
+        // A removed node still announces its address, so that any member can tell the node that its
+        // removal is committed.
         let was_ever_member = state.configuration.is_member(self.node) || state.configuration.has_removed(self.node);
         let known_address = state.known_route(self.node).candidates(None, None).into_iter().next();
         let address = known_address.unwrap_or_else(|| listen_address.to_owned());

@@ -54,7 +54,7 @@ async fn sleep_ends_when_cluster_clock_reaches_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sleep_adapts_to_clock_stops_and_speed_changes() {
+async fn sleep_pauses_while_clock_is_stopped_and_finishes_at_new_speed() {
     let clock = ClusterClock::on_tokio_time(1, 1);
     let sleeper = tokio::spawn({
         let clock = clock.clone();
@@ -111,7 +111,7 @@ async fn drifting_node_clock_stops_when_cluster_clock_stops() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sleep_adapts_when_node_clock_rate_changes() {
+async fn pending_sleep_ends_sooner_when_node_clock_speeds_up() {
     let node = ClusterClock::on_tokio_time(1, 1).for_node();
     let sleeper = tokio::spawn({
         let node = node.clone();

@@ -260,7 +260,7 @@ async fn handshake_with_unprintable_or_overlong_address_is_refused() {
 }
 
 #[tokio::test]
-async fn handshakes_are_limited_per_address() {
+async fn pending_handshakes_over_the_per_address_limit_are_evicted() {
     let (one, two) = connected_pair().await;
     let mut streams = Vec::new();
     for _ in 0..40 {

@@ -143,7 +143,7 @@ async fn full_inbox_drops_messages_without_delaying_other_nodes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn link_capacity_bounds_messages_in_flight() {
+async fn full_link_drops_new_messages_until_those_in_flight_arrive() {
     let (_, mesh, one, mut two) = mesh(rules(1_000_000));
     for round in 0..4 {
         send(&one, N1, N2, round * 10..round * 10 + 10);
@@ -188,7 +188,7 @@ async fn node_detached_from_network_cannot_send() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn take_drops_reports_each_dropped_message_once() {
+async fn each_message_dropped_by_cut_link_is_reported_once() {
     let (_, mesh, one, mut two) = mesh(rules_with(Links::Between(N1, N2), LinkRule::Cut { kind: None }));
     send(&one, N1, N2, 0..3);
     settle().await;

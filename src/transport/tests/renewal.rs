@@ -284,7 +284,7 @@ fn run_certs(out: PathBuf, renew: bool) -> anyhow::Result<String> {
 }
 
 #[tokio::test]
-async fn renewed_and_old_certificates_interoperate() {
+async fn tls_handshake_succeeds_between_old_and_renewed_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let old = dir.path().join("old");
     let new = dir.path().join("new");

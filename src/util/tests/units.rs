@@ -23,7 +23,7 @@ fn exact_duration_output_parses_back_to_same_value() {
 }
 
 #[test]
-fn sizes_rates_and_counts_are_formatted_for_display() {
+fn sizes_and_rates_are_rounded_to_units_and_counts_are_pluralized() {
     assert_eq!([900, 12_800, 3 << 20, 57 << 30].map(size), ["900 B", "12.5 KiB", "3.0 MiB", "57.0 GiB"]);
     assert_eq!([0.0, 9.84, 120.4, 1_240.0, 20_000.0].map(rate), ["0", "9.8", "120", "1.2k", "20k"]);
     assert_eq!((percent(71, 100), percent(0, 0)), (71, 100));

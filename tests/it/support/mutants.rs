@@ -14,7 +14,7 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // Frames of any length are read.
     ("unbounded_frames", "transport::tests::handshake::oversized_frame_is_refused_by_length"),
     // A retried console request is executed twice.
-    ("execute_request_twice", "server::tests::control_port::repeated_request_executes_once"),
+    ("execute_request_twice", "server::tests::control_port::request_resent_with_same_id_in_same_session_executes_once"),
     // A fault outlives the console that injected it.
     ("fault_outlives_console", "server::tests::leases::fault_lease_expires_when_its_session_goes_silent"),
     // One key is enough to inject faults.

@@ -97,9 +97,12 @@ impl Host {
         }
     }
 
-    /// Opens a monitoring port on `host:port`. A port that other machines can reach requires TLS,
-    /// and clients must present a token or a certificate from the cluster's CA. Without a TLS
-    /// configuration, such a port can only be opened if the node already runs in insecure mode.
+    /// Starts the HTTP server for metrics and health checks on `address` (`host:port`).
+    ///
+    /// It serves plain HTTP if the address is a loopback address or the node runs in insecure mode.
+    /// Otherwise it uses TLS, and fails to start if TLS is not configured. Over TLS, a client needs
+    /// a token or a certificate from the cluster's CA, except to get the status code of `/livez` or
+    /// `/readyz`.
     pub(crate) async fn monitor(&self, address: &str) -> Result<Monitoring, HostError> {
         let needs_tls = preflight::check_monitoring(address, self.node.spec.insecure, self.monitoring.tls.is_some())?;
         let listener = Tcp.listen(address).await;
