@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn divergent_members_are_identified_only_if_majority_agrees() {
+    fn members_with_wrong_data_are_named_only_if_majority_has_same_data() {
         let find =
             |pairs: &[(u8, u8)], voters: &[u8]| outliers(&pairs.iter().copied().collect(), voters).map(Vec::from_iter);
         assert_eq!(find(&[], &[1, 2, 3]), Some(vec![]));

@@ -24,8 +24,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(2);
 const SLOW_STREAK: u32 = 16;
 /// The longest time that the writer waits for more writes.
 const WAIT_MAX: Duration = Duration::from_millis(5);
-/// Limits the writer's exponential backoff. After a wait that brings too few new writes, the writer
-/// skips some waits. The number of skipped waits doubles at most this many times.
+/// The writer may delay a sync to batch more writes. If a delay gathers too few, the next syncs are
+/// not delayed. The number of such undelayed syncs doubles at most this many times.
 const BACKOFF_EXPONENT_MAX: u32 = 7;
 
 /// A group of writes that share one sync.

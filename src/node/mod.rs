@@ -256,8 +256,8 @@ pub(crate) fn read_chunk(snapshots: &dyn Snapshots, request: ChunkRequest) -> No
     let checked = if request.offset == 0 { snapshots.open(&request.meta).map(drop) } else { Ok(()) };
     match checked.and_then(|()| snapshots.read(&request.meta, request.offset, request.length)) {
         Ok(chunk) => NodeInput::ChunkRead { request, chunk },
-        // Report every failure as `SnapshotDamaged`. The file may just have been replaced by a
-        // newer snapshot, but then the Raft core ignores the report.
+        // Report every failure as `SnapshotDamaged`. A read also fails if a newer snapshot has
+        // replaced the file. That false report is harmless, because the Raft core ignores it.
         Err(error) => {
             tracing::warn!(%error, "a snapshot cannot be sent");
             NodeInput::SnapshotDamaged(request.meta.last)

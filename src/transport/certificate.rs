@@ -71,7 +71,7 @@ const WARNING_DAYS: u64 = 30;
 
 const DAY_SECONDS: u64 = 86_400;
 
-/// The last second in which a certificate is valid, counted from 1970. Displayed as a UTC date.
+/// A certificate's expiry time as a Unix timestamp. It is displayed as a UTC date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Expiry {
     last_second: u64,

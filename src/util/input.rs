@@ -96,8 +96,8 @@ pub(crate) fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
     into_text(read(path, limit)?)
 }
 
-/// Returns a UTF-16 code unit decoder if `bytes` starts with a UTF-16 byte order mark or with two
-/// ASCII characters in that encoding.
+/// Detects UTF-16 text, and returns a function that decodes its byte pairs. The text must start
+/// with a byte order mark or with two ASCII characters.
 fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     match bytes {
         [0xff, 0xfe, ..] | [1..0x80, 0, 1..0x80, 0, ..] => Some(u16::from_le_bytes),

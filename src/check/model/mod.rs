@@ -563,7 +563,7 @@ impl Checker {
         self.operations.wrote(&self.cluster, operation, command, position, reply)
     }
 
-    /// Checks that all replies to a session command are identical, including replies to retries.
+    /// Checks that a command sent within a client session gets the same reply on every retry.
     pub(crate) fn replied_in_session(&mut self, operation: u64, position: LogPosition, reply: &Bytes) -> CheckResult {
         self.sessions.check_reply(operation, position, reply)
     }

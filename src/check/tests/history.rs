@@ -228,7 +228,7 @@ fn write_with_unknown_outcome_may_take_effect_later() {
 }
 
 #[test]
-fn write_with_unknown_outcome_may_never_take_effect() {
+fn history_is_valid_if_write_with_unknown_outcome_is_never_applied() {
     let mut history = History::default();
     for _ in 0..10 {
         let op = history.invoke(1, "x", set("never"));

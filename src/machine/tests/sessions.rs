@@ -102,7 +102,7 @@ fn command_abandoned_by_client_is_not_applied() {
     let mut replica = Replica::new();
     let session = replica.open();
     assert!(was_applied(&replica.incr(session, 1, 1)));
-    // Command 2 is delayed in the network, and its client has given up on it.
+    // Command 2 is delayed in the network, so the client gives up on it and sends command 3.
     assert!(was_applied(&replica.incr(session, 3, 3)));
     assert_eq!(replica.incr(session, 1, 1), InSession::Forgotten);
     assert_eq!(replica.incr(session, 2, 1), InSession::Forgotten);

@@ -272,7 +272,7 @@ fn new_leader_does_not_commit_unsynced_no_op() {
 }
 
 #[test]
-fn leader_reports_follower_data_loss() {
+fn leader_emits_event_when_follower_has_lost_entries() {
     let mut cores = Cores::led_by_n1(3, &[1, 1, 1]);
     cores.propose(n(1), "x");
     cores.stabilize();

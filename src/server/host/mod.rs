@@ -208,7 +208,8 @@ fn watch_token_file(
         .map_err(|source| TokenError::Io { path: path.clone(), source })
 }
 
-/// Creates the node's service for consoles, and the channel that receives their crash requests.
+/// Creates the adapter between the node and its control port. The returned channel gets a message
+/// when a console asks the node to crash.
 fn hosted_node(
     config: &NodeConfig,
     commands: &'static dyn CommandSet,

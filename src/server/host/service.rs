@@ -83,7 +83,8 @@ pub(crate) trait Network: Send + Sync {
         None
     }
 
-    /// Returns the reason why the node must not serve reads, if a peer has rejected its store.
+    /// Returns the reason why this node must not serve reads, if a peer has rejected this node's
+    /// data directory.
     fn exclusion(&self) -> Option<String> {
         None
     }

@@ -64,9 +64,9 @@ pub(super) fn late_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     cluster.converge(&ALL).map(drop)
 }
 
-/// Damages the log of a cluster's only founding member. The node forgets any members added later,
-/// so it believes that it is the only voter. If it really is alone, it must halt. Otherwise it must
-/// recover from its peers.
+/// Damages the log of a node that founded its cluster alone. The node forgets any members added
+/// later. If there are such members, it must recover from them. If there are none, it must halt,
+/// because the lost entries exist nowhere else.
 pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let has_peers = cluster.rng.chance(1, 2);
     if has_peers {
@@ -90,7 +90,8 @@ pub(super) fn damaged_founder(cluster: &mut ScriptedCluster<'_>) -> CheckResult 
 
 /// Starts a node on an old copy of its data directory, so that both peers refuse the node. The node
 /// must stay excluded as long as a current member refuses it. The script then erases one peer's
-/// record of the node and replaces the other peer, which readmits the node.
+/// record of the node and replaces the other peer. No member refuses the node after that, so it
+/// must be readmitted.
 pub(super) fn readmitted_copy(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let [leader, copied, replaced] = cluster.form()?;
     let copy = cluster.copy_directory(copied);

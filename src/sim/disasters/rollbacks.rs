@@ -79,9 +79,8 @@ pub(super) fn unnoticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     Ok(())
 }
 
-/// Restores a follower from an old copy of its disk. Once the leader has detected the lost entries,
-/// stops the leader. Whatever else happens to the restored node, it must not help elect another
-/// leader.
+/// Restores a follower from an old copy of its disk, waits until the leader detects the lost
+/// entries, and stops the leader. The restored node must then never help to elect another leader.
 pub(super) fn noticed(cluster: &mut ScriptedCluster<'_>) -> CheckResult {
     let writes = 1 + cluster.rng.below(3);
     let [leader, restored, lagging] = roll_back(cluster, writes)?;

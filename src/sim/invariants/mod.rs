@@ -41,7 +41,8 @@ pub(super) struct Turn<'a> {
     /// The size statistics of the node's log, or `None` if the safety checker does not track this
     /// node.
     pub(super) bytes: Option<LogBytes>,
-    /// Whether the node is known to be a voter in its committed or its newest configuration.
+    /// Whether the node may become the leader. This requires that its latest configuration or its
+    /// committed configuration lists it as a voter.
     pub(super) may_lead: bool,
     /// Whether a peer has refused this node's store in a handshake.
     pub(super) is_excluded: bool,

@@ -295,7 +295,8 @@ impl Shared {
         peer
     }
 
-    /// Spawns the task that maintains the connection to a peer, if this node is attached.
+    /// Spawns the task that maintains the connection to a peer. Does nothing while no running node
+    /// is attached to the transport.
     fn spawn_dialer(self: &Arc<Self>, peer: &Arc<Peer>) {
         if let Some(local) = &*lock(&self.local) {
             let dialer = dialer::run(Arc::clone(self), Arc::clone(local), Arc::clone(peer));

@@ -68,8 +68,8 @@ impl Refusals {
     }
 }
 
-/// How often a node repeats its handshakes after a peer has rejected its data directory. The
-/// handshakes reveal whether that peer has since been removed from the cluster.
+/// How often a node repeats its handshakes after being rejected by a peer. The rejection ends when
+/// that peer is removed from the cluster, and the handshakes reveal the removal.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Tracks which peers have rejected this node's data directory. The set is saved to disk, and all
