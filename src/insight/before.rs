@@ -1,10 +1,7 @@
-//! What the journals of all nodes say together of the time before a session.
+//! Merges the nodes' journals into one bounded list of the events that preceded the session.
 //!
-//! The clocks of machines differ: each journal comes with what its machine's clock says now, and its times are moved to those of
-//! the session's machine.
-//!
-//! Kept true: bounded; the oldest first; what several nodes wrote of one fault is told once.
-//! Not here: how journals are had (`session/hub/before.rs`).
+//! Clocks differ between machines. Each journal therefore includes its machine's current time,
+//! which is used to convert its timestamps to the local clock.
 
 use std::sync::Arc;
 
@@ -13,15 +10,15 @@ use crate::model::milestones::JournalPart;
 use crate::model::{Before, ClusterEvent, ClusterEventKind, EarlierEvent};
 use crate::raft::NodeId;
 
-/// Most events that are kept, the newest.
+/// The maximum number of journal events kept. The oldest are dropped first.
 const EVENTS_MAX: usize = 2_000;
 
-/// One fault reaches its nodes within this time, in microseconds.
+/// Identical fault events within this interval count as one fault that reached several nodes.
 const AT_ONCE_US: u64 = 1_000_000;
 
 impl History {
-    /// Takes in the journal of a node, which came at `now_unix_us`. The session began at `began_unix_us`: what is newer was seen
-    /// by itself.
+    /// Adds a node's journal, which was received at `now_unix_us`. Entries after the session's
+    /// start at `began_unix_us` are skipped, because the session observed those directly.
     pub fn journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
@@ -41,7 +38,7 @@ impl History {
         before.events.drain(..too_many);
     }
 
-    /// A node has no journal, or is of a version that had none.
+    /// Records that a node keeps no journal, or runs a version without journals.
     pub fn no_journal(&mut self, node: NodeId) {
         self.before().unknown.push(node);
     }

@@ -1,4 +1,4 @@
-//! Ranks and words the problems that another engine's replies show.
+//! Ranks and describes the problems reported by external Raft implementations.
 
 use super::evidence::{Evidence, Presence};
 use super::next_step::NextStep;
@@ -38,12 +38,12 @@ pub(super) fn phrase(cause: Cause, names: &str, is_one: bool) -> String {
 }
 
 impl Evidence<'_> {
-    /// The problems that a member's replies show.
+    /// Returns the problems reported in a member's API responses.
     pub(super) fn causes(&self, node: &NodeView) -> Vec<Cause> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {
             return vec![cause];
         }
-        // The last survivor has no connections either, and is not at fault.
+        // The last surviving member also reports that it is disconnected, but it is not at fault.
         let is_survivor = || self.view.nodes.len() > 1 && self.reporting().all(|other| other.id == node.id);
         let alarms = self.view.alarms.iter().filter(|alarm| {
             alarm.about == node.id && !(alarm.kind == AlarmKind::Reported(Cause::Disconnected) && is_survivor())
@@ -53,20 +53,21 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// The problems of all members that pass a test.
+    /// Returns the reported problems of all members that match `test`.
     pub(super) fn reported(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, Hold)> {
         let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
         all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, Hold::Reported(cause))).collect()
     }
 
-    /// The reported problem that explains why a member exchanges nothing with its peers.
+    /// Returns the reported problem that prevents a member from communicating with its peers.
     pub(super) fn disabling_cause(&self, node: NodeId) -> Option<Hold> {
-        // A member that is only near its limit may be cut off for another reason.
+        // A member that is merely near its storage limit may be disconnected for another reason.
         let explains = |cause: &Cause| cause.can_disable() && *cause != Cause::StorageLimit;
         self.causes(self.view.node(node)?).into_iter().find(explains).map(Hold::Reported)
     }
 
-    /// Adds the reported problems to `found`, except those that a problem in it explains.
+    /// Adds the members' reported problems to `found`, skipping symptoms of problems already
+    /// listed.
     pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, Hold)>) {
         for problem in self.reported(|cause| !cause.is_secondary()) {
             found.retain(|(node, hold)| *node != problem.0 || *hold != Hold::NotServing);
@@ -84,7 +85,7 @@ impl Evidence<'_> {
     }
 
     pub(super) fn step_against(&self, cause: Cause, node: NodeId) -> NextStep {
-        // A member that its peers are in contact with is not waiting for them.
+        // The usual advice for `NotReady` assumes missing peers, so skip it for a connected member.
         let is_up = self.view.node(node).is_some_and(|it| self.presence(it) == Presence::Up);
         let step = self.procedure(Repair::Fix(cause), node).filter(|_| !(is_up && cause == Cause::NotReady));
         step.unwrap_or_else(|| {
@@ -96,7 +97,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// What to do about a listed address that belongs to no known member.
+    /// Returns advice for a configured endpoint that belongs to no known member.
     pub(super) fn endpoint_step(&self) -> Option<NextStep> {
         self.view.alarms.iter().find_map(|alarm| match &alarm.kind {
             AlarmKind::Endpoint { address, cause } => self.procedure_at(Repair::Fix(*cause), address),

@@ -1,4 +1,5 @@
-//! Past elections and restarts, from the nodes' journals and from what the session saw itself.
+//! Analyzes past elections, restarts and outages, using the nodes' journals and the session
+//! history.
 
 use std::collections::BTreeMap;
 
@@ -8,28 +9,30 @@ use crate::model::{ClusterEventKind, ClusterView, Hosting};
 use crate::raft::event::StepDownReason;
 use crate::raft::{EventKind, NodeId, Term};
 
-/// Leadership that moved earlier than this is not of interest any more, in microseconds of cluster time.
+/// Leader changes older than this, in cluster time, are ignored.
 const LATELY_US: u64 = 120_000_000;
 
 /// The window in which repeated elections or restarts are worth a warning.
 const WARNING_WINDOW_US: u64 = 60_000_000;
 
-/// This many unplanned elections within this time are worth a warning. After a short burst, the warning ends sooner.
+/// The thresholds for a flapping warning, as (unplanned elections, window). The shorter window lets
+/// the warning clear sooner after a brief burst.
 const FLAPPING: [(usize, u64); 2] = [(5, WARNING_WINDOW_US), (4, 20_000_000)];
 
-/// This many restarts of one node within the window are worth a warning.
+/// The number of restarts of one node within [`WARNING_WINDOW_US`] that triggers a warning.
 const REPEATED_RESTARTS: usize = 3;
 
-/// Since a process started, this many changes of leader count as frequent if one came every [`FREQUENT_EVERY_US`] on average.
+/// Leader changes are frequent if a process has seen at least this many, on average less than
+/// [`FREQUENT_EVERY_US`] apart.
 const FREQUENT_CHANGES: u64 = 3;
 const FREQUENT_EVERY_US: u64 = 600_000_000;
 
-/// When a term's leader was elected.
+/// The winner and the age of one election.
 #[derive(Clone, Copy)]
 pub(super) struct Election {
     leader: NodeId,
     pub(super) ago_us: u64,
-    /// False if the leader was already in office when the session began.
+    /// False if the election preceded the session, in which case `ago_us` is a lower bound.
     is_exact: bool,
 }
 
@@ -56,18 +59,21 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// How long ago each change of leader within the window was. The earliest known leader took over from nobody.
+    /// Returns the age of each leader change in the window. The first known election is not a
+    /// change.
     fn changes_within(&self, window_us: u64) -> Vec<u64> {
         self.elections().values().skip(1).map(|election| election.ago_us).filter(|us| *us < window_us).collect()
     }
 
-    /// The most changes of leader that any process has counted, and for how long it has run.
+    /// Returns the highest number of leader changes counted by any process, and that process's
+    /// uptime.
     fn counted_changes(&self) -> Option<(u64, u64)> {
         let counts = self.view.nodes.iter().filter_map(|node| node.vitals.leaders_seen);
         counts.max().map(|(leaders, within_us)| (leaders.saturating_sub(1), within_us))
     }
 
-    /// Why leadership moves, or that it does not; `None` before the first leader.
+    /// Explains recent leader changes, or reports a stable leader. Returns `None` if neither
+    /// applies.
     pub(super) fn why_leaders_change(&self) -> Option<Reason> {
         let lately = self.changes_within(LATELY_US);
         let counted = self.counted_changes();
@@ -87,13 +93,13 @@ impl Evidence<'_> {
         Some(Reason::LeadersChange { times, within_us, why, missing })
     }
 
-    /// Links and disks that can cause elections.
+    /// Returns the link and disk problems that can trigger elections.
     fn hindrances(&self) -> Vec<(NodeId, Hold)> {
         let disks = self.view.nodes.iter().filter_map(|node| Some((node.id, self.disk_trouble(node)?)));
         disks.chain(self.broken(None)).collect()
     }
 
-    /// Whether a node has restarted several times in the last minute.
+    /// Returns a problem if the node has restarted several times in the last minute.
     pub(super) fn restarts(&self, node: NodeId) -> Option<Hold> {
         let started = self.journal().filter(|(.., ago_us)| *ago_us < WARNING_WINDOW_US);
         let mut epochs: Vec<_> = started
@@ -109,7 +115,7 @@ impl Evidence<'_> {
     }
 }
 
-/// How often leadership has moved in the last minute without a hand-over, if that is too often.
+/// Returns the number of recent unplanned elections, if it reaches a flapping threshold.
 #[must_use]
 pub fn flapping(view: &ClusterView) -> Option<usize> {
     let seen = Evidence::of(view);

@@ -1,7 +1,6 @@
-//! Why an entry is not committed: which copies are missing, and what holds each of them up.
+//! Explains why an entry is not committed: which voters lack the entry, and what delays each voter.
 //!
-//! Kept true: an entry of an earlier term counts only together with one of the leader's own (§5.4.2).
-//! Not here: what is to be done about it (`explain.rs`).
+//! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
 use super::evidence::{Evidence, Presence};
 use super::indirect::unreachable;
@@ -10,7 +9,7 @@ use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
 
-/// Copies of an entry that count.
+/// The replication progress of one entry toward a quorum.
 struct Copies {
     have: usize,
     needed: usize,
@@ -18,7 +17,8 @@ struct Copies {
 }
 
 impl Evidence<'_> {
-    /// Whether an entry is committed; `None` where no leader can say.
+    /// Explains the commit status of an entry. Returns `None` if that needs a missing leader
+    /// report.
     pub(super) fn why_not_committed(&self, index: Index) -> Option<Reason> {
         if let Some(reason) = self.why_replaced(index) {
             return Some(reason);
@@ -31,11 +31,11 @@ impl Evidence<'_> {
         Some(if index > last { Reason::NotWritten { index, last } } else { self.why_leader_waits(leader, index) })
     }
 
-    /// Whether a node had, or still has, another entry there than the leader.
+    /// Detects an entry at `index` that a later leader has overwritten or will overwrite.
     fn why_replaced(&self, index: Index) -> Option<Reason> {
         let leader = self.leader()?;
         let mine = leader.term_at(index);
-        // What a leader has compacted is nothing to compare with.
+        // Terms cannot be compared if the leader has compacted the entry.
         let is_known = mine.is_some() || leader.last.is_some_and(|last| last.index < index);
         let other = |node: &&NodeView| {
             let theirs = node.term_at(index).filter(|theirs| is_known && Some(*theirs) < leader.term);
@@ -63,7 +63,7 @@ impl Evidence<'_> {
         Some(Reason::Deposed { node: node.id, term, leader: leader.id, newer, from })
     }
 
-    /// Why a leader cannot commit this entry, or takes long.
+    /// Explains why the leader has not yet committed the entry at `index`.
     pub(super) fn why_leader_waits(&self, leader: &NodeView, index: Index) -> Reason {
         let view = self.view;
         let reaches = |voter: NodeId| {
@@ -89,7 +89,7 @@ impl Evidence<'_> {
         let (term, own) = (leader.term_at(index), first_of_own_term(leader));
         if let Some((term, own)) = term.zip(own).filter(|(_, own)| *own > index) {
             let Copies { have, needed, missing } = self.copies(leader, own).0;
-            // Slow disks are the cause, whichever entry waits for them.
+            // Report slow disks as the cause, regardless of which entry is waiting.
             if have < needed && !missing.is_empty() && missing.iter().all(|(_, hold)| matches!(hold, Hold::Disk { .. }))
             {
                 return Reason::NotReplicated { half, index: own, have, needed, missing };
@@ -118,7 +118,8 @@ impl Evidence<'_> {
         able(node.id) && self.view.members.is_majority(|other| able(other) && self.are_connected(node.id, other))
     }
 
-    /// Why a node has not acknowledged what its leader sent, up to `index` or at all; `None` where nothing is missing.
+    /// Returns the problem that keeps a node from acknowledging entries up to `index`, which
+    /// defaults to the leader's last entry. Returns `None` if the node is up to date.
     pub(super) fn hold(&self, leader: &NodeView, node: NodeId, index: Option<Index>) -> Option<Hold> {
         let view = self.view;
         let it = view.node(node)?;
@@ -139,13 +140,14 @@ impl Evidence<'_> {
             _ => Some(Hold::Isolated { leader: leader.id }),
         };
         if let Presence::Silent { for_us } = self.presence(it) {
-            // One whose disk stalls cannot answer, and says so itself.
+            // Prefer a specific cause of the silence, such as a stalled disk that the node reports.
             let excluded = || Some(Hold::Excluded { kind: self.exclusion(node)? });
             let cause =
                 self.disabling_cause(node).or_else(|| self.disk_hold(it)).or(faulty).or_else(excluded).or(of_network);
             return Some(cause.or_else(|| unreachable(it, Some(for_us))).unwrap_or(Hold::Silent { for_us }));
         }
-        // The leader of a polled member still hears its requests for votes.
+        // A polled member without a leader may not appear silent, because it still sends vote
+        // requests.
         let leaderless = self.is_leaderless(it).then(|| self.disabling_cause(node).unwrap_or(Hold::Leaderless));
         if let Some(hold) = of_network.filter(|_| it.vitals.polling.is_some()).or(leaderless) {
             return Some(hold);
@@ -174,7 +176,7 @@ impl Evidence<'_> {
         }
         Some(faulty.unwrap_or_else(|| match follower {
             Some(one) if one.mode == Some(ProgressMode::Probe) => Hold::Probing { entries },
-            // A leader that may send more has sent everything.
+            // The leader has unsent entries only if the flow-control window is full.
             Some(one) if one.in_flight.is_some_and(|(messages, _)| messages > 0) && one.next_index <= Some(wanted) => {
                 Hold::Window { entries }
             }
@@ -183,22 +185,22 @@ impl Evidence<'_> {
     }
 }
 
-/// The last entry on a node's disk. Where that is not reported, the node counts its whole log.
+/// Returns the last index on a node's disk, or its last log index if durability is not reported.
 fn durable(node: &NodeView) -> Option<Index> {
     node.status().map(|status| status.durable).or_else(|| node.last.map(|last| last.index))
 }
 
-/// The first entry that a leader wrote itself.
+/// Returns the index of the first entry in the leader's current term.
 pub(super) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
     let term: Term = leader.term?;
     leader.status()?.terms.iter().find(|run| run.term == term).map(|run| run.first)
 }
 
-/// Whether a node's state machine is behind what the node knows to be committed.
+/// Returns a problem if a node's state machine lags far behind its commit index.
 pub(super) fn applies(node: &NodeView) -> Option<Hold> {
     let entries = node.commit?.0.saturating_sub(node.applied?.0);
     (entries > APPLIES_AT_ONCE).then_some(Hold::Applying { entries })
 }
 
-/// So many entries may wait for a state machine that keeps up.
+/// The largest normal number of committed entries waiting to be applied.
 const APPLIES_AT_ONCE: u64 = 256;

@@ -1,49 +1,49 @@
-//! Who is there and who leads, by the best evidence there is: whoever started a node, then its leader, then this console.
+//! Determines which nodes are up and which node leads.
 //!
-//! Reports arrive at different times. All are judged as of the newest, so a console that loses its network does not take
-//! silence for a failure of the cluster.
+//! The launcher's knowledge of a process takes priority, then the leader's contact with the node,
+//! then this console's connection. A node that responds to its leader is up even if the console
+//! cannot reach it. A node that responds only to the console is not up.
 //!
-//! Kept true: a node that its leader hears is up, however badly this console reaches it; one that its leader does not hear
-//! is not, however well it answers here.
-//! Not here: what follows for writes (`verdict.rs`).
+//! Report ages are measured against the newest report, so that a console that loses its network
+//! does not diagnose a cluster failure.
 
 use super::reason::Hold;
 use crate::model::{AlarmKind, Backlog, Cause, ClusterView, NodeView, ReadProbe, RunState, STALLED_US, impact};
 use crate::raft::{NodeId, Role, TICK_US};
 
-/// A report tells nothing of now when another node's is so much younger, or when it is so old itself: real time in
-/// microseconds. Nodes that stream their state report every 50 ms.
+/// The real-time age at which a report is outdated. Streaming nodes report every 50 ms.
 const OLD_US: u64 = 1_000_000;
 
-/// The same for polled members, in polls.
+/// The number of poll intervals after which a polled member's report is outdated.
 const OLD_POLLS: u64 = 3;
 
-/// A disk is slow when its median sync takes this fraction of the election timeout, which is about one heartbeat interval.
+/// A disk is slow if its median sync time reaches the election timeout divided by this value, which
+/// is about one heartbeat interval.
 const SLOW_SYNC_FRACTION: u64 = 10;
 
-/// Whether a node is there, and if not, why it does not count. Each is another word for people.
+/// Whether a node participates in the cluster, and if not, the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It runs and takes part.
+    /// The node is running and participating in Raft.
     Up,
-    /// It may run, but its leader has not heard it for so long, in microseconds of cluster time.
+    /// The node may be running, but has not responded to its leader for `for_us` of cluster time.
     Silent {
         for_us: u64,
     },
-    /// It has not reported to this console lately, and no leader tells of it.
+    /// Neither this console nor a leader has recent information about the node.
     Unheard,
-    /// It opens its store, or is being reached for the first time.
+    /// The node is opening its storage, or the console is connecting for the first time.
     Starting,
-    /// It was frozen on purpose.
+    /// The node was paused deliberately.
     Paused,
     Sealed,
-    /// Its process has ended.
+    /// The node's process has exited.
     Down,
     Halted,
 }
 
 impl Presence {
-    /// Its word for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -58,20 +58,21 @@ impl Presence {
         }
     }
 
-    /// Whether it certainly does not take part, by whoever started it or by its own last words.
+    /// Whether the node is known to be inactive, from its launcher or from its own last report.
     pub(super) const fn is_gone(self) -> bool {
         matches!(self, Self::Paused | Self::Sealed | Self::Down | Self::Halted)
     }
 }
 
-/// The reports of a view, weighed.
+/// A cluster view together with the time thresholds used to interpret its reports.
 pub(super) struct Evidence<'a> {
     pub(super) view: &'a ClusterView,
     /// Real time since the newest report of any node; `None` before the first.
     pub(super) silent_us: Option<u64>,
-    /// The longest time without a leader, or without a commit, that a healthy cluster needs: the longest election timeout.
+    /// The longest election timeout. A healthy cluster never goes longer without a leader or a
+    /// commit.
     pub(super) patience_us: u64,
-    /// The age from which a report says nothing about the present.
+    /// The age at which a report is outdated.
     pub(super) old_us: u64,
 }
 
@@ -91,7 +92,8 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Whether anything is known of now: some node reports, or whoever started the nodes knows that they do not run.
+    /// Whether the cluster's state is known: a node has reported recently, or all nodes are known
+    /// to be stopped.
     pub(super) fn is_known(&self) -> bool {
         let all_are_gone = || self.view.nodes.iter().all(|node| self.presence(node).is_gone());
         self.silent_us.map_or_else(|| !self.view.nodes.is_empty() && all_are_gone(), |_| self.has_current_report())
@@ -101,24 +103,23 @@ impl<'a> Evidence<'a> {
         self.silent_us.is_some_and(|us| us < self.old_us) && self.reporting().next().is_some()
     }
 
-    /// How much older its report is than the newest, in real time.
+    /// Returns the real time between the node's report and the newest report of any node.
     fn behind_us(&self, node: &NodeView) -> u64 {
         age_us(node).saturating_sub(self.silent_us.unwrap_or(0))
     }
 
-    /// Real time in cluster time.
+    /// Converts a duration from real time to cluster time.
     fn cluster_us(&self, real_us: u64) -> u64 {
         let pace = self.view.pace;
         real_us.saturating_mul(u64::from(pace.cluster)) / u64::from(pace.real).max(1)
     }
 
-    /// How much older its report is than the newest, in cluster time.
+    /// Returns the cluster time between the node's report and the newest report of any node.
     pub(super) fn behind_cluster_us(&self, node: &NodeView) -> u64 {
         self.cluster_us(self.behind_us(node))
     }
 
-    /// Whether a node's last report describes the present. For a polled member, that ends with the
-    /// first poll that fails.
+    /// Whether a node's last report is current. A single failed poll invalidates a polled report.
     pub(super) fn reports(&self, node: &NodeView) -> bool {
         let has_poll_failed = node.vitals.polling.is_some() && matches!(node.run_state, RunState::Unreachable { .. });
         node.role.is_some() && may_run(node) && !has_poll_failed && self.behind_us(node) < self.old_us
@@ -128,14 +129,15 @@ impl<'a> Evidence<'a> {
         self.view.nodes.iter().filter(|node| self.reports(node))
     }
 
-    /// The leader of the newest term, if it reports.
+    /// Returns the leader with the highest term among the nodes with a current report.
     pub(super) fn leader(&self) -> Option<&'a NodeView> {
         self.reporting().filter(|node| node.role == Some(Role::Leader)).max_by_key(|node| node.term)
     }
 
-    /// Who knows best how far the log is committed: the leader; without its report, the follower that has got farthest.
+    /// Returns the best source for the commit index: the leader, or the most advanced follower if
+    /// the leader has no current report.
     pub(super) fn witness(&self) -> Option<&'a NodeView> {
-        // One that has ended, or says that it does not lead any more, is followed in vain.
+        // Ignore followers whose leader has stopped or reports that it has stepped down.
         let leads = |leader| match self.view.node(leader) {
             Some(leader) => may_run(leader) && !self.reports(leader),
             None => true,
@@ -144,22 +146,24 @@ impl<'a> Evidence<'a> {
         self.leader().or_else(|| self.reporting().filter(follows).max_by_key(|node| (node.term, node.commit)))
     }
 
-    /// For how long the leader has not heard a node, in cluster time; `None` where no leader tells.
+    /// Returns the cluster time since the leader last received a message from `node`, if known.
     pub(super) fn silence_us(&self, node: NodeId) -> Option<u64> {
         let leader = self.leader()?;
         let silent_us = leader.follower(node)?.silent_us?;
-        // A counter that was read earlier says nothing about the time since.
+        // Do not extrapolate polled counters, because messages may have arrived since the last
+        // poll.
         let since_us = if leader.vitals.polling.is_some() { 0 } else { self.behind_cluster_us(leader) };
         Some(silent_us.saturating_add(since_us))
     }
 
-    /// Cluster time since there was a leader that a majority heard; `None` where no node tells.
+    /// Returns the cluster time since a leader was last in contact with a majority, if known.
     pub(super) fn since_leader_us(&self) -> Option<u64> {
         let since = |node: &NodeView| {
             let since_us = node.vitals.since_leader_us?;
             Some(since_us.saturating_add(self.behind_cluster_us(node)))
         };
-        // Whoever follows a leader knows less of it than the leader itself, also of one that has stepped down.
+        // A leader's own report is more accurate than a follower's, even after the leader steps
+        // down.
         let best = |node: &'a NodeView| {
             let leader = node.leader.and_then(|leader| self.view.node(leader));
             leader.filter(|leader| leader.term == node.term && self.reports(leader)).unwrap_or(node)
@@ -167,14 +171,13 @@ impl<'a> Evidence<'a> {
         self.reporting().map(best).filter_map(since).min()
     }
 
-    /// For how long the oldest entry waits to be committed, in cluster time.
+    /// Returns the age of the oldest uncommitted entry, in cluster time.
     pub(super) fn uncommitted_us(&self) -> Option<u64> {
         let witness = self.witness()?;
         let Backlog::Waiting(since_us) = witness.vitals.backlog else { return None };
         Some(since_us.saturating_add(self.behind_cluster_us(witness)))
     }
 
-    /// Whether a node is there.
     pub(super) fn presence(&self, node: &NodeView) -> Presence {
         match &node.run_state {
             RunState::Crashed { .. } => return Presence::Down,
@@ -189,7 +192,8 @@ impl<'a> Evidence<'a> {
         }
         match self.silence_us(node.id) {
             Some(for_us) if for_us > self.patience_us => Presence::Silent { for_us },
-            // Counters are read too rarely to show at once that a member has gone.
+            // Trust only a streaming leader here, because polled counters reveal a lost member too
+            // late.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
             _ if self.reports(node) || self.is_followed(node.id) => Presence::Up,
             _ if (self.witness().is_some() || node.indirect().is_out_of_reach) && self.is_heard_by_peers(node) => {
@@ -199,7 +203,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Whether a member was added, and nobody has heard it since.
+    /// Whether a member was added to the configuration but has never made contact.
     pub(super) fn has_not_joined(&self, node: &NodeView) -> bool {
         node.label.as_ref().is_some_and(|label| label.awaited_at.is_some())
             && !self.reports(node)
@@ -210,7 +214,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn exclusion(&self, node: NodeId) -> Option<AlarmKind> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.about == node && alarm.kind.excludes_node());
         let lost_data = alarms().find(|alarm| alarm.kind == AlarmKind::DataDirectory);
-        // Both sides of a failed handshake blame the other, and the leader's side is the one that works.
+        // Both sides of a failed handshake blame each other, so trust the leader's alarm.
         let of_leader =
             || self.leader().and_then(|leader| alarms().find(|alarm| alarm.node == leader.id && node != leader.id));
         lost_data.or_else(of_leader).map(|alarm| alarm.kind.clone())
@@ -228,14 +232,14 @@ impl<'a> Evidence<'a> {
             && matches!(node.vitals.read_probe, Some(ReadProbe::Waiting { .. } | ReadProbe::Failed { .. }))
     }
 
-    /// What is wrong with a node's disk: a write that takes longer than an election timeout, or syncs that are slow.
+    /// Returns a node's disk problem: a write that exceeds the election timeout, or slow syncs.
     pub(super) fn disk_trouble(&self, node: &NodeView) -> Option<Hold> {
         let limit_us = self.patience_us / 2 / SLOW_SYNC_FRACTION;
         let slow = node.vitals.recent_sync_us.filter(|us| *us >= limit_us && self.reports(node));
         self.disk_hold(node).or_else(|| slow.map(|us| Hold::SlowSync { us }))
     }
 
-    /// [`Self::slow_disk_us`] as a hold.
+    /// Returns a problem if a disk write on the node takes longer than the election timeout.
     pub(super) fn disk_hold(&self, node: &NodeView) -> Option<Hold> {
         let for_us = self.slow_disk_us(node)?;
         Some(if node.vitals.polling.is_some() {
@@ -250,7 +254,7 @@ impl<'a> Evidence<'a> {
         self.view.faults.iter().any(|fault| fault.disk_delay_us == Some(STALLED_US) && fault.nodes.contains(&node))
     }
 
-    /// Whether another node hears it as its leader.
+    /// Whether another node follows `leader` and has had recent contact with it.
     fn is_followed(&self, leader: NodeId) -> bool {
         let hears = |node: &NodeView| {
             let since_us = node.vitals.since_leader_us;
@@ -259,13 +263,14 @@ impl<'a> Evidence<'a> {
         self.reporting().any(|node| node.id != leader && hears(node))
     }
 
-    /// Whether a node's copy of the log counts, now that `leader` leads: it may run, is not cut off, and is trusted.
+    /// Whether a node counts toward the leader's quorum: it is not stopped, disconnected or
+    /// quarantined.
     pub(super) fn counts(&self, leader: &NodeView, node: NodeId) -> bool {
         let is_gone = self.view.node(node).is_some_and(|node| self.presence(node).is_gone());
         !is_gone && self.are_connected(leader.id, node) && !self.is_quarantined(leader, node)
     }
 
-    /// Whether a node's copies do not count, by itself or by its leader.
+    /// Whether a node is quarantined, according to its own report or the leader's.
     pub(super) fn is_quarantined(&self, leader: &NodeView, node: NodeId) -> bool {
         self.view.node(node).is_some_and(NodeView::is_quarantined)
             || leader.follower(node).is_some_and(|follower| !follower.counted)
@@ -282,34 +287,37 @@ impl<'a> Evidence<'a> {
         self.counts(leader, voter) && self.view.node(voter).is_some_and(works)
     }
 
-    /// Whether some node could still get a majority if these were lost, now that `leader` leads.
+    /// Whether some node could still reach a majority if the nodes in `lost` failed.
     pub(super) fn survives(&self, leader: &NodeView, lost: &[NodeId]) -> bool {
         let rest = |voter: NodeId| !lost.contains(&voter) && self.is_able(leader, voter);
         let leads = |one: NodeId| self.view.members.is_majority(|other| rest(other) && self.are_connected(one, other));
         self.view.nodes.iter().map(|node| node.id).any(|one| rest(one) && leads(one))
     }
 
-    /// How long a write takes or waits on a node's disk, in cluster time, if that is longer than an election timeout.
+    /// Returns a node's disk write latency in cluster time, if it exceeds the shortest election
+    /// timeout.
     pub(super) fn slow_disk_us(&self, node: &NodeView) -> Option<u64> {
         let waits_us = node.vitals.unsynced_us.map(|us| self.cluster_us(us));
         let waits_us = waits_us.filter(|_| node.vitals.polling.is_none() || self.reports(node));
         let of_node = self.view.faults.iter().filter(|fault| fault.nodes.contains(&node.id));
-        // What never ends has no length of its own: it waits as long as it has, and longer than matters.
+        // A stalled disk has no finite delay, so substitute a value above the threshold.
         let length_us = |us| if us == STALLED_US { self.patience_us } else { us };
         let injected_us = of_node.filter_map(|fault| fault.disk_delay_us).map(length_us).max();
         waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.patience_us / 2)
     }
 
-    /// For how long a member has kept a role that its timers should have ended. The loop that runs them also waits for the disk,
-    /// so this shows a hanging disk when no entry can be committed.
+    /// Returns a lower bound on how long a member's election timer has been blocked.
+    ///
+    /// The timer loop also waits for the disk, so a blocked timer reveals a hung disk even when no
+    /// entry can be committed.
     fn stopped_timers_us(&self, node: &NodeView) -> Option<u64> {
         let vitals = &node.vitals;
-        // Only these members report both their syncs and their traffic.
+        // Only polled members with a database report both syncs and traffic.
         let is_measured = vitals.polling.is_some() && vitals.database.is_some();
         if !is_measured || node.is_learner || !self.reports(node) {
             return None;
         }
-        // A leader checks its majority only once in each election timeout.
+        // Allow a margin, because a leader checks its quorum only once per election timeout.
         let limit_us = self.patience_us * 3 / 2;
         let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
         let leader = self.view.node(node.leader?).filter(|leader| self.reports(leader))?;
@@ -322,7 +330,7 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// Whether it may run, as far as anybody knows.
+/// Whether the node is running or may be running.
 const fn may_run(node: &NodeView) -> bool {
     matches!(
         node.run_state,
@@ -330,7 +338,7 @@ const fn may_run(node: &NodeView) -> bool {
     )
 }
 
-/// Whether this node is there.
+/// Determines whether a node participates in the cluster.
 #[must_use]
 pub fn presence(view: &ClusterView, node: &NodeView) -> Presence {
     Evidence::of(view).presence(node)
@@ -342,7 +350,7 @@ pub fn is_known(view: &ClusterView) -> bool {
     Evidence::of(view).is_known()
 }
 
-/// How many nodes are there; `None` while nobody can say.
+/// Returns the number of nodes that are up, or `None` if the reports are insufficient.
 #[must_use]
 pub fn up(view: &ClusterView) -> Option<usize> {
     let seen = Evidence::of(view);
@@ -350,13 +358,15 @@ pub fn up(view: &ClusterView) -> Option<usize> {
     (seen.is_known() && seen.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
 }
 
-/// [`spare`] for output: `None` if the reports do not show it.
+/// Returns the number of further node failures tolerated, or `None` if the reports are
+/// insufficient.
 #[must_use]
 pub fn tolerates(view: &ClusterView) -> Option<usize> {
     (view.knows_voters() && up(view).is_some()).then(|| spare(view))
 }
 
-/// How many more nodes may fail before writes stop, whichever they are; 0 also where no node leads.
+/// Returns how many more nodes can fail, in the worst case, without stopping writes. Returns 0 if
+/// there is no leader.
 #[must_use]
 pub fn spare(view: &ClusterView) -> usize {
     let seen = Evidence::of(view);
@@ -365,7 +375,7 @@ pub fn spare(view: &ClusterView) -> usize {
     let able = |voter| seen.is_able(leader, voter) && !seen.has_diverged(voter);
     let voters = view.members.weakest(able);
     let by_number = voters.iter().filter(|voter| able(**voter)).count().saturating_sub(voters.len() / 2 + 1);
-    // Where links between others are cut, it matters who fails.
+    // If links between voters are cut, the result depends on which voters fail.
     let has_way = |one: NodeId, other: NodeId| seen.are_connected(one, other) || !able(one) || !able(other);
     let is_whole = voters.iter().all(|one| voters.iter().all(|other| has_way(*one, *other)));
     if is_whole || voters.len() > SEARCHED_MAX {
@@ -375,10 +385,10 @@ pub fn spare(view: &ClusterView) -> usize {
     (0..by_number).find(|spare| any_group(voters, spare + 1, &mut Vec::new(), &stops)).unwrap_or(by_number)
 }
 
-/// Most voters whose failures are tried out in all combinations.
+/// The largest number of voters for which all combinations of failures are checked.
 const SEARCHED_MAX: usize = 9;
 
-/// Whether `test` holds for any `more` of these nodes together with `chosen`.
+/// Whether `test` accepts `chosen` extended by some subset of `nodes` of size `more`.
 fn any_group(of: &[NodeId], more: usize, chosen: &mut Vec<NodeId>, test: &impl Fn(&[NodeId]) -> bool) -> bool {
     if more == 0 {
         return test(chosen);

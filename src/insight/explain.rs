@@ -1,8 +1,6 @@
-//! Why writes wait, a node is behind or an entry is not committed, found in what nodes report; and the operation that fixes it.
+//! Explains why writes are blocked, a node lags or an entry is uncommitted, and suggests a remedy.
 //!
-//! Kept true: an operation is named only where this cluster can carry it out.
-//! Not here: reasons without a leader (`leaderless.rs`), those of entries (`entries.rs`), other questions (`questions.rs`),
-//! the words (`words.rs`), whether writes wait at all (`verdict.rs`), who may do it (`model/policy.rs`).
+//! An operation is suggested only if the cluster supports it.
 
 use super::entries::applies;
 use super::evidence::{Evidence, Presence};
@@ -20,38 +18,38 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId};
 
-/// Whether a broken link is one of a node that is among these already.
+/// Whether `broken` is a link problem with an endpoint that is already listed in `missing`.
 fn names_node_of(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
     matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if missing.iter().any(|(node, _)| node == from || node == to))
 }
 
-/// Why something is as it is.
+/// A diagnosis, with its evidence and a suggested fix.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Explanation {
     pub reason: Reason,
-    /// What fixes it, if an operation does.
+    /// The console operation that fixes the problem, if there is one.
     pub remedy: Option<Operation>,
-    /// What to do where no operation fixes it.
+    /// Advice for the operator when no console operation fixes the problem.
     pub next_step: Option<NextStep>,
-    /// The observations behind the reason; sentences that are safe to show.
+    /// The observations that support the diagnosis, as sanitized text.
     pub evidence: Vec<String>,
 }
 
 impl Explanation {
-    /// The reason in words, and the command that fixes it; safe to show.
+    /// Formats the reason and the suggested command as sanitized text.
     #[must_use]
     pub fn sentence(&self) -> String {
         let reason = safe(&self.reason.to_string());
         self.remedy_line().map_or_else(|| reason.clone(), |line| format!("{reason}; try `{line}`"))
     }
 
-    /// The sentence, followed by the next step.
+    /// Formats the explanation, followed by the suggested next step.
     #[must_use]
     pub fn with_next_step(&self) -> String {
         self.next_step.as_ref().map_or_else(|| self.sentence(), |next| format!("{}; next: {next}", self.sentence()))
     }
 
-    /// What was asked about does not exist.
+    /// Returns an error code if the requested node or entry does not exist.
     #[must_use]
     pub const fn refusal(&self) -> Option<RefusalCode> {
         match self.reason {
@@ -61,14 +59,15 @@ impl Explanation {
         }
     }
 
-    /// The command that fixes it.
+    /// Formats the suggested operation as a command line.
     #[must_use]
     pub fn remedy_line(&self) -> Option<String> {
         self.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy)))
     }
 }
 
-/// Why writes do not go through as usual; `None` where they do.
+/// Explains why writes are slow, stalled or of unknown status. Returns `None` if writes are
+/// healthy.
 #[must_use]
 pub fn explain(view: &ClusterView) -> Option<Explanation> {
     let seen = Evidence::of(view);
@@ -84,12 +83,12 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
         Verdict::Slow { .. } => (seen.why_writes_wait(), false),
         Verdict::Stalled { .. } => (seen.why_writes_wait(), true),
     };
-    // What has not passed by itself for so long needs somebody.
+    // A stall is unlikely to end by itself, so fall back to any applicable remedy.
     let remedy = seen.remedy(&reason).or_else(|| if is_stalled { seen.any_remedy() } else { None });
     Some(seen.with_remedy(reason, remedy))
 }
 
-/// Problems of single nodes that neither their run state nor their silence shows, in words; empty if there are none.
+/// Describes the node problems that are not evident from a node's run state or silence.
 #[must_use]
 pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
     let seen = Evidence::of(view);
@@ -109,7 +108,7 @@ pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
     seen.troubled().into_iter().filter(is_concern).map(|one| (one.0, super::words::list(&[one]))).collect()
 }
 
-/// What is to be said of a topic.
+/// Answers the `why` command for a topic.
 #[must_use]
 pub fn answer(view: &ClusterView, topic: Topic) -> Explanation {
     let seen = Evidence::of(view);
@@ -132,7 +131,7 @@ pub fn answer(view: &ClusterView, topic: Topic) -> Explanation {
 }
 
 impl Evidence<'_> {
-    /// A reason with what fixes it.
+    /// Builds the explanation for a reason, including its remedy.
     fn explained(&self, reason: Reason) -> Explanation {
         let remedy = self.remedy(&reason);
         self.with_remedy(reason, remedy)
@@ -153,7 +152,7 @@ impl Evidence<'_> {
         Reason::ViewLost { why: first.filter(|first| all.all(|why| why.as_ref() == Some(first))) }
     }
 
-    /// Writes go through; who is of no help?
+    /// Builds the diagnosis for a cluster that accepts writes, listing any unhealthy nodes.
     fn why_good(&self, verdict: Verdict) -> Reason {
         let missing = self.troubled();
         if missing.is_empty() && endpoints_disagree(self.view) {
@@ -162,12 +161,12 @@ impl Evidence<'_> {
         Reason::Good { verdict, missing }
     }
 
-    /// Everything that is wrong with single nodes and links.
+    /// Returns all problems of individual nodes and links.
     pub(super) fn troubled(&self) -> Vec<(NodeId, Hold)> {
         let view = self.view;
         let unable = |leader: &NodeView| {
             let hold = |node| self.hold(leader, node, None).or_else(|| self.disk_hold(view.node(node)?));
-            // A learner that is polled has nobody else to watch it.
+            // Include learners in a polled cluster, because nothing else reports their problems.
             let counts = |node: &&NodeView| !node.is_learner || leader.vitals.polling.is_some();
             let nodes = view.nodes.iter().filter(counts).map(|node| node.id);
             nodes.filter(|node| !self.is_able(leader, *node)).filter_map(|node| Some((node, hold(node)?))).collect()
@@ -179,7 +178,7 @@ impl Evidence<'_> {
             }
             None => Vec::new(),
         };
-        // Those of nodes that are held up are told with them.
+        // Skip broken links of nodes that are already listed.
         let mut broken = self.broken(None);
         broken.retain(|(_, hold)| !names_node_of(&missing, hold));
         missing.extend(broken);
@@ -189,7 +188,7 @@ impl Evidence<'_> {
         missing
     }
 
-    /// What is wrong with a node that may still acknowledge entries.
+    /// Returns the problems that do not necessarily prevent a node from acknowledging entries.
     fn symptoms(&self, node: &NodeView) -> Vec<(NodeId, Hold)> {
         let slow = self.disk_trouble(node).filter(|hold| matches!(hold, Hold::SlowSync { .. }));
         let not_serving = (self.fails_reads(node) && self.leader().is_some()).then_some(Hold::NotServing);
@@ -199,7 +198,7 @@ impl Evidence<'_> {
         holds.into_iter().flatten().map(|hold| (node.id, hold)).collect()
     }
 
-    /// Whether a node is in step; `None` where that is a matter of the whole cluster.
+    /// Diagnoses one node. Returns `None` if the cluster-wide diagnosis applies instead.
     fn why_behind(&self, node: NodeId) -> Option<Reason> {
         let Some(it) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
         let mut missing = self.troubled();
@@ -291,7 +290,7 @@ impl Evidence<'_> {
         }
     }
 
-    /// Voters that certainly do not take part.
+    /// Returns the voters that are known to be inactive.
     pub(super) fn gone(&self) -> Vec<(NodeId, Hold)> {
         let gone = |voter: NodeId| {
             let node = self.view.node(voter).filter(|node| self.presence(node).is_gone())?;
@@ -301,7 +300,7 @@ impl Evidence<'_> {
         voters.filter_map(gone).collect()
     }
 
-    /// Which half of the voters these are, while they change.
+    /// Identifies `voters` as the old or the new voter set of a joint configuration.
     pub(super) fn half(&self, voters: &[NodeId]) -> Half {
         match &self.view.members {
             members if !members.is_joint() => Half::Whole,
@@ -331,20 +330,19 @@ impl Evidence<'_> {
     }
 }
 
-// What fixes it.
 impl Evidence<'_> {
-    /// The operation that fixes it, if one does.
+    /// Returns the operation that fixes the diagnosed problem, if there is one.
     pub(super) fn remedy(&self, reason: &Reason) -> Option<Operation> {
         match reason {
             Reason::ClockStopped => Some(Operation::Resume),
             Reason::Apart { faults, .. } if !faults.is_empty() => Some(Operation::Heal),
-            // It is over.
+            // The outage is in the past and needs no remedy.
             Reason::Interrupted { .. } => None,
             _ => self.first_remedy(reason.missing()),
         }
     }
 
-    /// Who halted may halt again: others come first.
+    /// Returns the first applicable remedy. Halted nodes come last, because they may halt again.
     fn first_remedy(&self, missing: &[(NodeId, Hold)]) -> Option<Operation> {
         let (halted, others): (Vec<_>, Vec<_>) = missing.iter().partition(|(_, hold)| *hold == Hold::Halted);
         let remedy = others.into_iter().chain(halted).find_map(|(node, hold)| self.remedy_of(*node, hold))?;
@@ -354,14 +352,14 @@ impl Evidence<'_> {
         Some(if is_too_few { Operation::Restart(Target::All) } else { remedy })
     }
 
-    /// Whatever is wrong and can be mended: first what was done on purpose.
+    /// Returns a fallback remedy: heal the injected faults, or else bring back a stopped node.
     fn any_remedy(&self) -> Option<Operation> {
         let has_faults = !self.view.faults.is_empty();
         if has_faults { Some(Operation::Heal) } else { self.first_remedy(&self.gone()) }
     }
 
     fn remedy_of(&self, node: NodeId, hold: &Hold) -> Option<Operation> {
-        // Whoever attaches cannot start processes on other machines, nor let them go on.
+        // An attached console cannot start or resume processes on other machines.
         let is_own = self.view.session.hosting != Hosting::Attached;
         let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);

@@ -1,5 +1,5 @@
-//! Notes for the event log about polled members: problems that begin or end, and changes of membership. Our own nodes send such events
-//! themselves.
+//! Generates event log messages for polled members when a problem begins or ends, or the membership
+//! changes. Native nodes send such events themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
@@ -13,7 +13,7 @@ use crate::raft::NodeId;
 
 type Notes = Vec<(NodeId, String)>;
 
-/// What has been reported so far.
+/// Tracks the problems and membership already logged, so that only changes are reported.
 #[derive(Debug, Default)]
 pub struct Findings {
     problems: Vec<(NodeId, Hold)>,
@@ -23,20 +23,20 @@ pub struct Findings {
     members: BTreeMap<NodeId, bool>,
 }
 
-/// Whether two holds are the same problem, whatever their durations.
+/// Whether two problems are the same, ignoring their durations.
 fn is_same((node, one): &(NodeId, Hold), (other_node, other): &(NodeId, Hold)) -> bool {
     let is_link = matches!(one, Hold::Blocked { .. });
     node == other_node && if is_link { one == other } else { discriminant(one) == discriminant(other) }
 }
 
-/// A sentence about a node, without the node's name at its start.
+/// Describes a node's problem, omitting the leading node name.
 fn note(prefix: &str, finding: &(NodeId, Hold)) -> (NodeId, String) {
     let words = list(std::slice::from_ref(finding));
     (finding.0, format!("{prefix}{}", words.strip_prefix(&format!("{} ", finding.0)).unwrap_or(&words)))
 }
 
 impl Findings {
-    /// A note for each change since the last view.
+    /// Returns a message for each change since the previous view.
     pub fn see(&mut self, view: &ClusterView) -> Notes {
         let seen = view.is_polled().then(|| Evidence::of(view));
         let Some(seen) = seen.filter(Evidence::is_known) else { return Vec::new() };
@@ -50,7 +50,7 @@ impl Findings {
         let (voters, learners) = (view.members.voters().iter(), view.members.learners().iter());
         let now = voters.map(|id| (*id, true)).chain(learners.map(|id| (*id, false))).collect();
         let before = std::mem::replace(&mut self.members, now);
-        // This is the first list, or it replaces one that was only assumed from addresses.
+        // Skip the first member list, and a list that replaces one inferred from addresses.
         if before.keys().all(|id| !self.members.contains_key(id)) {
             return Vec::new();
         }
@@ -79,16 +79,18 @@ impl Findings {
                     | Hold::SlowSync { .. }
             )
         });
-        // A problem has not ended just because another one hides it.
+        // Report problems as resolved only in a healthy cluster, because one problem can hide
+        // another.
         if now.is_empty() && seen.leader().is_some() && super::up(seen.view) == Some(seen.view.nodes.len()) {
             return self.problems.drain(..).map(|old| note("resolved: ", &old)).collect();
         }
-        // Counters and probes lag behind: just after a member has found its leader, they still show the fault that has ended.
+        // Counters and probes lag, so they still show a fault just after a member has found its
+        // leader.
         let has_just_recovered = |id: &NodeId| {
             let node = seen.view.node(*id).filter(|node| node.leader.is_some());
             node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < seen.patience_us)
         };
-        // The same holds for the silence of a member whose disk was hanging.
+        // Counters also still show a member as silent just after its disk recovers.
         let had_stuck_disk =
             |id: &NodeId| self.problems.iter().any(|(node, hold)| node == id && matches!(hold, Hold::DiskStuck { .. }));
         now.retain(|(node, hold)| match hold {

@@ -1,11 +1,8 @@
-//! What will happen if an operation is carried out: who can lead, who can commit, and for how long writes wait.
+//! Predicts the effect of an operation: which nodes can lead and commit, and how long writes pause.
 //!
-//! The cluster is judged as it would be then (`model/projection.rs`), together with all faults that are in force. Links that lose or
-//! delay much, and slow disks, may help or not. So it is judged twice, at best and at worst, and only what is the same both
-//! times is said.
-//!
-//! Kept true: pure; who runs, who reaches whom and whose log is newer is asked of the same evidence as for `why`.
-//! Not here: the words (`forecast_words.rs`), whether it came true (`score.rs`), what has to be confirmed (`model/impact.rs`).
+//! The prediction uses the projected cluster, including all active faults. Lossy links and slow
+//! disks may or may not block progress, so a best case and a worst case are evaluated. A forecast
+//! states only what holds in both cases.
 
 use super::evidence::{Evidence, Presence};
 use super::explain::explain;
@@ -17,22 +14,23 @@ use crate::model::{
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, LogPosition, NodeId, TICK_US};
 
-/// A link that loses so many of a million messages may cost a leader its followers.
+/// The message loss, in parts per million, at which a leader may lose its followers.
 const LOSS_MAX: u32 = 100_000;
 
-/// What takes so much longer, in microseconds, does not come to an end: writes on a disk, messages on a link.
+/// A disk or network delay of at least this length is treated as infinite.
 const ENDLESS_US: u64 = 10_000_000;
 
 /// A follower that lacks more committed entries than this has to catch up first.
 const LAG_MAX: u64 = 20;
 
-/// The end of an interval is rounded up to this, in microseconds.
+/// The upper bound of a predicted pause is rounded up to a multiple of this value.
 const ROUNDED_US: u64 = 10_000;
 
-/// What a write takes where nobody has measured it, in microseconds.
+/// The minimum assumed commit latency, also used when there is no measurement.
 const COMMIT_US: u64 = 20_000;
 
-/// What is expected of an operation, with all faults that are in force; `None`: it changes nothing, or would be refused.
+/// Predicts the effect of an operation, given the active faults. Returns `None` if the operation
+/// changes nothing or would be refused.
 #[must_use]
 pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     let operation = impact::resolve(view, operation.clone());
@@ -91,7 +89,7 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     })
 }
 
-/// What takes a fault back; where writes stop anyway, what makes them go on.
+/// Returns the operation that undoes a fault, or that restores writes if they remain stopped.
 fn remedy(view: &ClusterView, operation: &Operation, writes: ExpectedWrites) -> Option<Operation> {
     if impact::is_fault(operation) {
         return Some(impact::undo(operation));
@@ -99,7 +97,7 @@ fn remedy(view: &ClusterView, operation: &Operation, writes: ExpectedWrites) -> 
     explain(view).filter(|_| writes == ExpectedWrites::Stop).and_then(|why| why.remedy)
 }
 
-/// Who can take over from this leader.
+/// Returns the voters that can receive a leadership transfer.
 fn successors(now: &Evidence<'_>, leader: &NodeView, to: Option<NodeId>) -> Option<Vec<NodeId>> {
     let is_ready = |voter: &NodeId| *voter != leader.id && now.is_able(leader, *voter);
     let voters = now.view.members.voters().iter().copied().filter(is_ready);
@@ -107,17 +105,18 @@ fn successors(now: &Evidence<'_>, leader: &NodeView, to: Option<NodeId>) -> Opti
     (!successors.is_empty()).then_some(successors)
 }
 
-/// Whether another node may lead a moment later, whatever is done.
+/// Whether a leadership transfer is in progress.
 fn hands_over(leader: &NodeView) -> bool {
     leader.own.as_ref().is_some_and(|own| own.metrics.recent.transfer.is_some())
 }
 
-/// Whether a voter is in a newer term: its leader will hear of it.
+/// Whether a voter has a higher term than the leader, which will force the leader to step down.
 fn is_outrun(view: &ClusterView, leader: &NodeView) -> bool {
     view.nodes.iter().any(|node| node.term > leader.term && view.members.is_voter(node.id))
 }
 
-/// How far the logs of followers may go a moment later: what was sent to them arrives, and a leader that goes on sends the rest.
+/// Returns the log position that each follower may soon reach. In-flight entries still arrive, and
+/// a leader that stays connected sends the rest.
 fn sent(now: &Evidence<'_>, then: &ClusterView) -> Vec<(NodeId, LogPosition)> {
     let Some((leader, last)) = now.leader().and_then(|leader| Some((leader, leader.last?))) else { return Vec::new() };
     let goes_on = then.node(leader.id).is_some_and(NodeView::is_running);
@@ -133,8 +132,8 @@ fn sent(now: &Evidence<'_>, then: &ClusterView) -> Vec<(NodeId, LogPosition)> {
     leader.followers.iter().flatten().filter_map(reached).collect()
 }
 
-/// A node that ended may come back without the entries that it had not synced. Cuts its log to what is certain, and returns how far
-/// the log may go.
+/// Truncates the logs of stopped nodes to their synced entries, because the rest may be lost on
+/// restart. Returns the last positions before truncation.
 fn drop_unsynced(view: &ClusterView, then: &mut ClusterView) -> Vec<(NodeId, LogPosition)> {
     let cut = |node: &mut NodeView| {
         let before = &view.node(node.id)?.run_state;
@@ -146,7 +145,7 @@ fn drop_unsynced(view: &ClusterView, then: &mut ClusterView) -> Vec<(NodeId, Log
     then.nodes.iter_mut().filter_map(cut).collect()
 }
 
-/// Links that pass something pass enough, disks that write at all are fast enough, and who makes its log whole has done so.
+/// Returns the best case, in which degraded links and slow disks work and all log repairs are done.
 fn at_best(then: &ClusterView) -> ClusterView {
     let mut best = then.clone();
     best.links.retain(|link| match link.rule {
@@ -164,12 +163,14 @@ fn at_best(then: &ClusterView) -> ClusterView {
     best
 }
 
-/// Links that hinder much are cut, slow disks stand still, and who does not answer for no known reason does not run.
+/// Returns the worst case, in which degraded links are cut, slow disks stall and unresponsive nodes
+/// are down.
 fn at_worst(then: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> ClusterView {
     let mut worst = then.clone();
     for link in &mut worst.links {
         let hinders = match link.rule {
-            // Each damaged message may cost a connection, and heartbeats may wait behind all others.
+            // A corrupt message may close the connection, and a bandwidth limit may delay
+            // heartbeats.
             LinkRule::Cut { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => true,
             LinkRule::Loss { per_million } => per_million >= LOSS_MAX,
             LinkRule::Delay { delay_us, jitter_us } => 2 * (delay_us + jitter_us) > timers.shortest_us,
@@ -202,7 +203,7 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
         return Vec::new();
     };
     let per_second = leader.vitals.applied_per_second.unwrap_or(0.0);
-    // As many as come within an election timeout may be on their way.
+    // Up to one election timeout's worth of entries may normally be in flight.
     let usual = LAG_MAX.max((f64::from(per_second) * now.patience_us as f64 / 1e6) as u64);
     let lags = |it: &&FollowerProgress| {
         it.mode != Some(ProgressMode::Replicate) || it.match_index.is_none_or(|has| has.0 + usual < commit.0)
@@ -210,7 +211,8 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
     leader.followers.iter().flatten().filter(lags).map(|it| it.id).collect()
 }
 
-/// Nodes whose disks take at least so much longer do nothing; all other disks are fast.
+/// Treats nodes with a disk delay of at least `from_us` as paused, and removes all other disk
+/// delays.
 fn stop_disks(then: &mut ClusterView, from_us: u64) {
     let slow = |fault: &crate::model::ActiveFault| fault.disk_delay_us.is_some_and(|us| us >= from_us);
     let stands: Vec<NodeId> = then.faults.iter().filter(|fault| slow(fault)).flat_map(|it| it.nodes.clone()).collect();
@@ -225,18 +227,18 @@ fn stop_disks(then: &mut ClusterView, from_us: u64) {
     }
 }
 
-/// What a cluster comes to by itself.
+/// The state that a cluster reaches without further intervention.
 struct Course {
-    /// The leader of now goes on leading.
+    /// Whether the current leader keeps its leadership.
     stays: bool,
-    /// Who would win an election, if there were one.
+    /// The nodes that could win an election.
     can_win: Vec<NodeId>,
     can_lead: Vec<NodeId>,
     can_commit: Vec<NodeId>,
 }
 
 impl Course {
-    /// `sent` is how far logs may go that are shorter now.
+    /// Evaluates a projected cluster. `sent` holds the log positions that nodes may still reach.
     fn of(leader: Option<&NodeView>, mut then: ClusterView, sent: &[(NodeId, LogPosition)]) -> Self {
         let mut can_win = Vec::new();
         for place in 0..then.nodes.len() {
@@ -263,17 +265,17 @@ impl Course {
     }
 }
 
-/// What elections and writes take here, in microseconds of cluster time.
+/// Estimated election and write timings, in cluster time.
 #[expect(clippy::struct_field_names, reason = "names say their units")]
 struct Timers {
     shortest_us: u64,
-    /// The longest timeout that any node has drawn: elections without a winner make them longer.
+    /// The longest randomized election timeout of any node. Failed elections increase it.
     longest_us: u64,
-    /// Between two heartbeats.
+    /// The heartbeat interval.
     heartbeat_us: u64,
-    /// A write, at most.
+    /// The upper estimate of the commit latency.
     commit_us: u64,
-    /// For how long nobody has won an election that could.
+    /// How long the cluster has had no leader although a node could win an election.
     struggles_us: u64,
 }
 
@@ -286,7 +288,7 @@ impl Timers {
         let drawn_us = reports().map(|own| own.status.election_timeout * TICK_US).max().unwrap_or(0);
         let of_leader = leader.and_then(|leader| leader.own.as_ref()?.metrics.commit_latency.p99_us);
         let measured = || reports().filter_map(|own| own.metrics.commit_latency.p99_us).max();
-        // A disk is part of each write, and the way there and back is the other.
+        // Without a measured commit latency, estimate it from sync times and network round trips.
         let by_disks = || reports().filter_map(|own| own.metrics.sync.p99_us).max().map(|us| 2 * us);
         let links = view.nodes.iter().flat_map(|node| &node.surroundings.links);
         let round_trip_us = links.filter_map(|link| link.round_trip_us).min().unwrap_or(0);
@@ -299,19 +301,21 @@ impl Timers {
         }
     }
 
-    /// How long an election and the first entry take at most: a vote and an entry as long as a write each, a pre-vote less. Where
-    /// that is not much less than a timeout, candidates get into each other's way and try again.
+    /// Estimates the maximum time for an election and the first commit.
+    ///
+    /// The pre-vote, the vote and the first entry each take at most one commit latency. If the
+    /// total approaches the election timeout, candidates compete and must retry.
     fn election_us(&self) -> u64 {
         let again_us = if 6 * self.commit_us > self.shortest_us { self.longest_us + 2 * self.commit_us } else { 0 };
         let slow_us = if self.commit_us > self.shortest_us { 3 * self.commit_us } else { 0 };
         3 * self.commit_us + again_us + slow_us
     }
 
-    /// How long it takes until another leader has committed something.
+    /// Predicts how long writes pause until a new leader commits an entry.
     fn wait(&self, operation: &Operation, leader: Option<&NodeView>, then: &ClusterView) -> ExpectedWrites {
         let elect_us = self.longest_us + self.heartbeat_us + self.election_us();
         let Some(leader) = leader else {
-            // Somebody may be about to win; or a node has to start first, and keeps quiet for an election timeout.
+            // A restarted node needs time to start, and then waits for an election timeout.
             let start_us = if matches!(operation, Operation::Restart(_)) { 2 * self.shortest_us } else { 0 };
             // Nodes that all wait for a leader may split the votes once.
             let waits_us = 2 * (self.struggles_us + self.longest_us);
@@ -326,17 +330,17 @@ impl Timers {
         if then.members.is_majority(|voter| !hears(voter)) {
             return ExpectedWrites::Wait { least_us: quiet_us, most_us: elect_us };
         }
-        // Those who hear it do not vote before it has noticed that nobody answers.
+        // Followers that still receive heartbeats refuse to vote until the old leader steps down.
         ExpectedWrites::Wait { least_us: self.shortest_us + quiet_us, most_us: 2 * self.shortest_us + elect_us }
     }
 
-    /// The same where the leader tells another node to campaign at once.
+    /// Predicts how long writes pause during a leadership transfer.
     fn hand_over(&self) -> ExpectedWrites {
         ExpectedWrites::Wait { least_us: 0, most_us: self.shortest_us + 6 * self.commit_us }
     }
 }
 
-/// What a leader has that another one may lack.
+/// Returns the leader's uncommitted entries that a successor may lack.
 fn at_risk(view: &ClusterView, then: &ClusterView, leader: &NodeView, can_lead: &[NodeId]) -> Option<AtRisk> {
     let (last, commit) = (leader.last?.index, leader.commit?);
     let others = can_lead.iter().filter(|node| **node != leader.id);
@@ -348,7 +352,7 @@ fn at_risk(view: &ClusterView, then: &ClusterView, leader: &NodeView, can_lead: 
 }
 
 impl Evidence<'_> {
-    /// Whether a majority hears this leader and answers it, as far as is known now.
+    /// Whether the leader is currently in two-way contact with a majority.
     pub(super) fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
         !self.presence(leader).is_gone()
             && self.since_leader_us().is_some_and(|since_us| since_us <= self.patience_us)

@@ -1,7 +1,5 @@
-//! Forecasts in words, before and afterwards.
-//!
-//! Kept true: an estimate says so; what is said fits into a line of events where it can.
-//! Not here: the forecasts (`forecast.rs`), whether they came true (`score.rs`).
+//! Formats forecasts and their outcomes, briefly enough for one line of the event log where
+//! possible.
 
 use super::forecast::forecast;
 use crate::model::narrate::safe;
@@ -20,7 +18,7 @@ fn interval(least_us: u64, most_us: u64) -> String {
     }
 }
 
-/// Who will lead and whether writes will work, in one short sentence.
+/// Summarizes the predicted leader and the effect on writes.
 #[must_use]
 pub fn forecast_without_times(forecast: &Forecast) -> String {
     let can_lead = format_node_ids(&forecast.can_lead);
@@ -34,7 +32,7 @@ pub fn forecast_without_times(forecast: &Forecast) -> String {
     }
 }
 
-/// The same with the time for which writes will wait. It fits in 80 columns.
+/// Summarizes a forecast, including the length of the write pause, within 80 columns.
 #[must_use]
 pub fn forecast_in_short(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
@@ -42,7 +40,7 @@ pub fn forecast_in_short(forecast: &Forecast) -> String {
     format!("{outcome}, writes pause {}", interval(least_us, most_us))
 }
 
-/// Which entries may be overwritten.
+/// Describes the entries that may be overwritten.
 fn risk(at_risk: &AtRisk) -> String {
     let AtRisk { node, entries, takes_more } = at_risk;
     let more = format!("writes that {node} accepts before it steps down can be lost");
@@ -60,7 +58,7 @@ fn risk(at_risk: &AtRisk) -> String {
     }
 }
 
-/// All that is expected, in a sentence; safe to show.
+/// Formats a complete forecast as sanitized text.
 #[must_use]
 pub fn sentence(view: &ClusterView, forecast: &Forecast) -> String {
     let of = |wanted: &dyn Fn(&NodeView) -> bool| {
@@ -81,7 +79,7 @@ pub fn sentence(view: &ClusterView, forecast: &Forecast) -> String {
     if forecast.is_estimate { format!("estimate: {said}") } else { said }
 }
 
-/// What is expected of an operation, in a sentence; nothing, where it changes nothing.
+/// Predicts and describes the effect of an operation. The text is empty if nothing would change.
 #[must_use]
 pub fn expected(view: &ClusterView, operation: &Operation) -> String {
     forecast(view, operation).map(|forecast| sentence(view, &forecast)).unwrap_or_default()
@@ -96,7 +94,7 @@ fn seen(seen: &ObservedOutcome, forecast: &Forecast) -> String {
     }
 }
 
-/// What became of a forecast, without what it was about; safe to show.
+/// Describes the outcome of a forecast, without naming the operation.
 #[must_use]
 pub fn outcome_in_words(past: &PastForecast) -> String {
     let forecast = &past.forecast;
@@ -130,13 +128,13 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
     }
 }
 
-/// An operation, and what is expected of it or became of that; safe to show.
+/// Formats an operation followed by its forecast or its outcome, as sanitized text.
 #[must_use]
 pub fn judged(past: &PastForecast) -> String {
     format!("{}: {}", safe(&grammar::print(&past.forecast.operation)), outcome_in_words(past))
 }
 
-/// How good the forecasts were.
+/// Formats the forecast accuracy statistics.
 #[must_use]
 pub fn score_words(score: &Score) -> String {
     let Score { right, wrong, undecided, waits, in_time } = score;

@@ -1,4 +1,5 @@
-//! The health of many Raft groups, each by the same verdict as a single cluster, and the causes that they share.
+//! Summarizes the health of many Raft groups and finds their common problems. Each group is
+//! evaluated like a single cluster.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,10 @@ use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, Topic};
 use crate::util::text::safe;
 use crate::util::units::counted;
 
-/// How many groups a shared cause names.
+/// The maximum number of group names listed in a message.
 const NAMED_MAX: usize = 3;
 
-/// The worst comes first.
+/// The health of a Raft group. The most severe state sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum GroupState {
@@ -26,7 +27,7 @@ pub enum GroupState {
 /// One group, as `raft-tui groups -o json` prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GroupHealth {
-    /// As `--group` takes it. It comes from a server, and is not sanitized.
+    /// The name accepted by `--group`. It comes from a server and is not sanitized.
     pub name: String,
     pub state: GroupState,
     pub leader: Option<String>,
@@ -36,16 +37,16 @@ pub struct GroupHealth {
     pub up: Option<usize>,
     /// The largest lag of a running member, in entries.
     pub lag: Option<u64>,
-    /// These contain no times or counts, so that groups with the same cause have the same text.
+    /// The group's problems. The texts omit times and counts, so that equal problems compare equal.
     pub causes: Vec<String>,
-    /// It has no leader, but enough members to elect one.
+    /// Whether the group has no leader but enough members to elect one.
     #[serde(skip)]
     pub can_elect: bool,
     #[serde(skip)]
     pub next_step: Option<NextStep>,
 }
 
-/// What is wrong with one member.
+/// Describes a member's problem, if it has one.
 fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
     let (id, leader) = (node.id, view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id));
     if let Some(cause) = Evidence::of(view).causes(node).first() {
@@ -87,7 +88,8 @@ impl GroupHealth {
                 "no leader is elected".to_owned()
             });
         }
-        // One reading cannot show for how long a group has had no leader, but it accepts no writes now.
+        // A group without a leader is critical immediately, because one sample cannot show the
+        // duration.
         let state = match writes {
             _ if leader.is_none() => GroupState::Critical,
             Verdict::Stalled { .. } => GroupState::Critical,
@@ -110,7 +112,7 @@ impl GroupHealth {
         }
     }
 
-    /// The cells under [`Self::HEADING`].
+    /// Returns the table row for this group, in the order of [`Self::HEADING`].
     #[must_use]
     pub fn cells(&self) -> [String; 8] {
         let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
@@ -162,7 +164,7 @@ impl GroupList {
             [self.0.partition_point(|group| group.state < state)..self.0.partition_point(|group| group.state <= state)]
     }
 
-    /// `1000 groups: 2 critical, 0 warning, 998 ok`.
+    /// Formats a summary such as `1000 groups: 2 critical, 0 warning, 998 ok`.
     #[must_use]
     pub fn summary(&self) -> String {
         let [critical, warning, ok] =
@@ -177,7 +179,7 @@ impl GroupList {
         (!stalled.is_empty()).then(|| format!("writes are stalled in {}", Self::names(stalled.iter())))
     }
 
-    /// Each cause once, with the groups that it affects; the most widespread first.
+    /// Returns each distinct problem with the affected groups, most widespread first.
     #[must_use]
     pub fn causes(&self) -> Vec<(&str, String)> {
         let mut affected: BTreeMap<&str, Vec<_>> = BTreeMap::new();
@@ -189,7 +191,7 @@ impl GroupList {
         affected.into_iter().map(|(cause, groups)| (cause, Self::names(groups.into_iter()))).collect()
     }
 
-    /// `5 groups (A B C ...)`.
+    /// Formats a list of groups, such as `5 groups (A B C ...)`.
     #[must_use]
     pub fn names<'a>(groups: impl ExactSizeIterator<Item = &'a GroupHealth>) -> String {
         let (count, names): (_, Vec<_>) =

@@ -1,9 +1,7 @@
-//! The record of what a session saw: who led, when writes did not go through, how far nodes were behind.
+//! Records the leaders, outages, replication lag and timeline samples that a session observes.
 //!
-//! The hub feeds it with each view and each event, whoever runs the nodes, and it puts what it knows into the views.
-//!
-//! Kept true: bounded; what was not seen is not filled in.
-//! Not here: what the record says to somebody who asks (`questions.rs`).
+//! The session passes in every view and event, and the history is attached to each view. All lists
+//! are bounded, and unobserved periods are left empty.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,10 +16,10 @@ const LEADERS_MAX: usize = 64;
 const INTERRUPTIONS_MAX: usize = 16;
 const MARKS_MAX: usize = 64;
 
-/// A commit is worth a mark if there was none for so long before, in microseconds.
+/// A commit's time is recorded if no other commit occurred in this preceding interval.
 const GAP_US: u64 = 100_000;
 
-/// A shorter wait is none that anybody would ask about, in microseconds: a new leader's first entry takes as long.
+/// Shorter write pauses are not recorded as outages. A new leader's first commit takes this long.
 const BRIEF_US: u64 = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +30,7 @@ enum Mark {
     Committed,
 }
 
-/// What a session saw until now.
+/// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub(super) past: Arc<Past>,
@@ -48,7 +46,7 @@ pub(super) fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
 }
 
 impl History {
-    /// Takes in what happened.
+    /// Records the times of election and commit events.
     pub fn event(&mut self, event: &ClusterEvent) {
         let ClusterEventKind::Node { event: what, .. } = &event.what else { return };
         let mark = match what.kind {
@@ -70,7 +68,7 @@ impl History {
         self.marks.push_back((event.at_us, mark));
     }
 
-    /// Takes in a view, and tells it what was before. Returns the outage that ended with it.
+    /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
     pub fn see(&mut self, view: &mut ClusterView) -> Option<OutageParts> {
         self.see_leader(view);
         self.see_lags(view);
@@ -110,7 +108,7 @@ impl History {
     fn see_writes(&mut self, view: &ClusterView) -> Option<OutageParts> {
         let is_open = self.past.interruptions.last().is_some_and(|last| last.ended_us.is_none());
         match verdict(view) {
-            // Before the first leader nothing was interrupted, and a clock that stands still interrupts nobody.
+            // Neither a stopped clock nor the time before the first leader counts as an outage.
             _ if view.stopped || self.past.leaders.is_empty() => {}
             Verdict::Unknown { .. } => {}
             Verdict::Idle | Verdict::Ok { .. } => {
@@ -119,7 +117,7 @@ impl History {
                 }
             }
             Verdict::Slow { .. } | Verdict::Stalled { .. } if is_open => self.look_again(view),
-            // A cluster that has just started has not been interrupted either.
+            // The time before the cluster's first commit is not an outage.
             Verdict::Slow { .. } | Verdict::Stalled { .. } if !has_committed(view) => {}
             word @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
                 let began_us = view.now_us.saturating_sub(word.for_us().unwrap_or(0));
@@ -131,7 +129,7 @@ impl History {
         None
     }
 
-    /// Later views may tell more than the first.
+    /// Replaces the view saved for the current outage if the new view shows a lasting cause.
     fn look_again(&mut self, view: &ClusterView) {
         let tells = |view: &ClusterView| explain(view).is_some_and(|why| !why.reason.is_passing());
         if self.past.interruptions.last().is_some_and(|open| !tells(&open.seen)) && tells(view) {
@@ -167,13 +165,13 @@ fn has_committed(view: &ClusterView) -> bool {
     view.nodes.iter().any(|node| node.commit > Some(Index::ZERO))
 }
 
-/// A view that does not keep earlier ones.
+/// Clones a view without its history, so that saved views do not retain earlier ones.
 fn alone(view: &ClusterView) -> Arc<ClusterView> {
     Arc::new(ClusterView { past: Arc::default(), ..view.clone() })
 }
 
 impl Evidence<'_> {
-    /// How long a node that catches up needs until it has everything, in microseconds of cluster time.
+    /// Estimates the cluster time that a lagging node needs to catch up.
     pub(super) fn catches_up_in_us(&self, node: crate::raft::NodeId, entries: u64) -> Option<u64> {
         let most = self.view.past.lags.iter().find(|lag| lag.node == node)?;
         let took_us = self.view.now_us.saturating_sub(most.at_us);

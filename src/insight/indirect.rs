@@ -1,4 +1,5 @@
-//! Conclusions about members that this console cannot ask. Failing to reach a member does not show that it is down.
+//! Infers the state of members that this console cannot query. An unreachable member may still be
+//! up.
 
 use super::evidence::{Evidence, Presence};
 use super::reason::Hold;
@@ -9,7 +10,8 @@ pub(super) fn is_lost_by_peers(node: &NodeView) -> bool {
     node.indirect().peers == Some(PeerContact::Lost)
 }
 
-/// Whether a peer reports contact with a member. If this console should reach it, that contact must be newer than `lost_us`.
+/// Whether a peer reports contact with a member. If the console normally reaches the member, the
+/// contact must be less than `lost_us` old.
 pub(super) fn is_confirmed_by_peers(node: &NodeView, lost_us: u64) -> bool {
     let evidence = node.indirect();
     match evidence.peers {
@@ -24,7 +26,7 @@ fn is_rejected(node: &NodeView) -> bool {
     matches!(node.failure(), Some(ConnectFailure::Tls | ConnectFailure::Denied))
 }
 
-/// The hold of a member that this console cannot reach, if the attempts or its peers show anything.
+/// Classifies an unreachable member by its connection error or by its peers' reports.
 pub(super) fn unreachable(node: &NodeView, silent_us: Option<u64>) -> Option<Hold> {
     match node.failure() {
         Some(ConnectFailure::Reported(cause)) => Some(Hold::Reported(cause)),
@@ -34,7 +36,8 @@ pub(super) fn unreachable(node: &NodeView, silent_us: Option<u64>) -> Option<Hol
 }
 
 impl Evidence<'_> {
-    /// Whether a polled cluster has a leader although too few voters seem to be up. Either that or their absence is untrue.
+    /// Whether the reports of a polled cluster are inconsistent: it has a leader, but no majority
+    /// is up.
     pub(super) fn leads_without_majority(&self) -> bool {
         let is_up = |voter| self.view.node(voter).is_some_and(|node| self.presence(node) == Presence::Up);
         self.view.is_polled()
@@ -43,7 +46,7 @@ impl Evidence<'_> {
             && !self.view.members.is_majority(is_up)
     }
 
-    /// Whether the evidence shows neither that a polled member is up nor that it is down.
+    /// Whether it is unknown if a polled member is up or down.
     pub(super) fn is_state_unknown(&self, node: &NodeView) -> bool {
         node.label.is_some()
             && self.presence(node) == Presence::Unheard

@@ -1,4 +1,5 @@
-//! Members that hold different data, or that serve a second cluster. These findings come before all other advice.
+//! Detects members that hold different data or serve a second cluster. These problems take priority
+//! over all other advice.
 
 use super::evidence::Evidence;
 use super::next_step::NextStep;
@@ -14,13 +15,15 @@ impl Evidence<'_> {
         self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
     }
 
-    /// Whether a member serves another cluster. If its leader is in contact with it, this console has a wrong address.
+    /// Whether a member serves another cluster. A member in contact with our leader is exempt,
+    /// because then the console merely has a wrong address.
     pub(super) fn is_stray(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
             && self.silence_us(node).is_none_or(|us| us > self.patience_us / 2)
     }
 
-    /// Whether a node whose directory is refused has been able to commit without its peers.
+    /// Whether a node whose data directory was rejected by its peers may have formed its own
+    /// cluster.
     fn has_founded_again(&self, node: &NodeView) -> bool {
         let is_alone =
             node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [node.id]);
@@ -35,7 +38,8 @@ impl Evidence<'_> {
                  writes, and then replace the member"
             )));
         }
-        // With a wiped majority there is no leader to replace it, and the advice is to recover.
+        // Replacing a member needs a leader. If a majority was wiped, recovery is suggested
+        // instead.
         if let Some(node) = self.view.nodes.iter().find(|node| self.leader().is_some() && self.has_founded_again(node))
         {
             return Some(NextStep::say(format!(
@@ -46,7 +50,8 @@ impl Evidence<'_> {
         }
         self.view.data_alarm()?;
         let absent: Vec<_> = self.view.nodes.iter().filter(|node| !self.reports(node)).map(|node| node.id).collect();
-        // A CORRUPT alarm may name an intact member, because the leader that raises it may be the damaged one.
+        // A CORRUPT alarm may name an intact member, because the leader that raises it may be the
+        // damaged one.
         let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
         let text = if diverged.is_empty() && !absent.is_empty() {
             format!(
@@ -72,7 +77,8 @@ impl Evidence<'_> {
     }
 }
 
-/// Whether some endpoints of a polled cluster are not among its members, and may form another cluster.
+/// Whether some endpoints of a polled cluster are not among its members, and may form another
+/// cluster.
 #[must_use]
 pub fn endpoints_disagree(view: &ClusterView) -> bool {
     view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })

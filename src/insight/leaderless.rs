@@ -1,10 +1,8 @@
-//! Why no node leads although enough of them run and have ways to each other.
+//! Explains why there is no leader although enough nodes are running and connected.
 //!
-//! First it is looked at who could win an election at all: with its log, its disk, and the voters that it reaches. If
-//! somebody could, it is a matter of time, or of messages and disks that are too slow for one.
-//!
-//! Kept true: what nodes said of votes comes from themselves, never from what they should have said.
-//! Not here: clusters in which too few nodes run or reach each other (`explain.rs`).
+//! The first check is whether any node can win an election, given its log, disk and links. If one
+//! can, the election is either still in progress or delayed by slow messages or disks. Reported
+//! votes and refusals always come from the nodes and are never inferred.
 
 use super::evidence::Evidence;
 use super::reason::{Hold, Reason};
@@ -12,16 +10,16 @@ use crate::model::{LedTerm, NodeView, Recent};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{LogPosition, NodeId, Role, Term};
 
-/// After so many elections without a leader it is no accident any more.
+/// The number of failed elections that indicates a persistent problem.
 const MANY_ELECTIONS: u32 = 3;
 
-/// Leaders that stepped down in so many of the last terms are no accident either.
+/// The number of recent terms searched for leaders that stepped down.
 const RECENT_TERMS: u64 = 8;
 
-/// Leaders fail "in a row" if they were elected within this many of the longest election timeouts.
+/// Leader failures are consecutive if the leaders were elected within this many election timeouts.
 const IN_A_ROW: u64 = 20;
 
-/// What is disregarded, to see whether somebody could win without it.
+/// An obstacle to ignore when checking whether a node could win an election.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum But {
     Nothing,
@@ -30,7 +28,6 @@ enum But {
 }
 
 impl Evidence<'_> {
-    /// Why no node leads.
     pub(super) fn why_no_leader(&self, needed: usize) -> Reason {
         if self.view.knows_voters() && self.winner(But::Nothing).is_none() {
             return self.why_nobody_can_win();
@@ -73,7 +70,7 @@ impl Evidence<'_> {
         Reason::NoLeader { unheard }
     }
 
-    /// Whether an election should have had a winner long ago.
+    /// Whether the cluster has had no leader for more than two election timeouts.
     pub(super) fn is_overdue(&self) -> bool {
         self.since_leader_us().is_some_and(|since_us| since_us > 2 * self.patience_us)
     }
@@ -86,7 +83,7 @@ impl Evidence<'_> {
             .filter_map(|node| Some((node, &node.own.as_ref()?.metrics.recent)))
     }
 
-    /// Who asks for votes, and what it was told.
+    /// Describes a candidate's election progress and the refusals it has received.
     fn why_not_elected(&self, candidate: &NodeView, needed: usize) -> Reason {
         let pre_vote = candidate.role == Some(Role::PreCandidate);
         let status = candidate.status();
@@ -151,7 +148,7 @@ impl Evidence<'_> {
         self.wins(candidate, But::Nothing)
     }
 
-    /// A node that could win an election.
+    /// Returns any node that could win an election.
     fn winner(&self, but: But) -> Option<NodeId> {
         self.view.nodes.iter().map(|node| node.id).find(|node| self.wins(*node, but))
     }
@@ -185,7 +182,7 @@ impl Evidence<'_> {
         Reason::NobodyCanWin { missing }
     }
 
-    /// Why a node cannot lead that has the newest log.
+    /// Returns the problems that keep the node with the newest log from becoming leader.
     fn why_not_followed(&self, newest: NodeId) -> Vec<(NodeId, Hold)> {
         if let Some(hold) = self.barred(newest, But::Nothing) {
             return vec![(newest, hold)];
@@ -196,13 +193,13 @@ impl Evidence<'_> {
             .collect()
     }
 
-    /// Links on which nothing passes between voters that run.
+    /// Returns the links between running voters that are completely cut.
     fn cut_links(&self) -> Vec<(NodeId, Hold)> {
         let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut(*from, *to));
         pairs.map(|(from, to)| (to, Hold::Cut { from, to })).collect()
     }
 
-    /// Links between running voters that pass only some messages, or pass them late.
+    /// Returns the links between running voters that lose or delay messages.
     fn faulty_links(&self) -> Vec<(NodeId, Hold)> {
         let injected = self.running_pairs().filter_map(|(from, to)| Some((to, self.fault_hold(from, to)?)));
         injected.chain(self.voters().filter_map(|voter| Some((voter, self.lateness(voter)?)))).collect()
@@ -218,7 +215,7 @@ impl Evidence<'_> {
             .filter(|(from, to)| from != to)
     }
 
-    /// Terms that ended because their leaders lost the others, or their disks: the newest first.
+    /// Returns the recent terms that ended with a lost quorum or a stalled disk, newest first.
     pub(super) fn lost_terms(&self) -> Vec<(Term, NodeId, StepDownReason)> {
         let newest = self.view.nodes.iter().filter_map(|node| node.term).max().unwrap_or_default();
         let lost = |led: &LedTerm| {
@@ -236,19 +233,20 @@ impl Evidence<'_> {
 
     fn why_leaders_step_down(&self) -> Option<Reason> {
         let (mut lost, elections) = (self.lost_terms(), self.elections());
-        // A leader that was elected long ago has served, and is not part of a run of failures.
+        // A leader elected long ago had a stable term, so it is not one of the consecutive
+        // failures.
         lost.retain(|(term, ..)| elections.get(term).is_none_or(|won| won.ago_us < IN_A_ROW * self.patience_us));
         let (term, leader, why) = *lost.first()?;
         let missing = self.hinders(why);
         (lost.len() > 1).then_some(Reason::LeadersStepDown { leader, term, why, times: lost.len(), missing })
     }
 
-    /// Faults that make leaders step down like that.
+    /// Returns the disk or link problems that match a step-down reason.
     pub(super) fn hinders(&self, why: StepDownReason) -> Vec<(NodeId, Hold)> {
         if why == StepDownReason::DiskStalled { self.slow_disks() } else { self.faulty_links() }
     }
 
-    /// Voters that run and wait for their disks.
+    /// Returns the running voters that are blocked on their disks.
     fn slow_disks(&self) -> Vec<(NodeId, Hold)> {
         let slow = |voter| {
             self.disabled(voter, But::Nothing).filter(|hold| matches!(hold, Hold::Disk { .. } | Hold::DiskStuck { .. }))

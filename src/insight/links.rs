@@ -1,8 +1,7 @@
-//! The links between nodes, as their probes (`transport/probes.rs`) or byte counters found them, beside what is done to them on purpose.
+//! Diagnoses the links between nodes from probes, byte counters and injected faults.
 //!
-//! Kept true: a link is called broken only where nothing explains the silence: both nodes are there, probes are due, and no
-//! fault is in force on it; whatever was not measured is unknown.
-//! Not here: faults (`model/impact.rs`), what follows for writes (`verdict.rs`).
+//! A link is broken only if nothing else explains its silence: both nodes are up, probes are due,
+//! and no fault is injected. A link without measurements is unknown.
 
 use super::evidence::{Evidence, age_us};
 use super::indirect::is_confirmed_by_peers;
@@ -11,43 +10,45 @@ use super::words::list;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
-/// A link on which no probe has come for so long passes nothing, in microseconds of cluster time: four in a row are lost.
+/// A link is closed if no probe arrives for this long in cluster time, which means four lost
+/// probes.
 const SILENT_US: u64 = 4_500_000;
 
-/// A node that is there has been heard by a peer within this time, since probes come every second.
+/// A live node's probe reaches its peers within this time, because probes are sent every second.
 const PROBED_WITHIN_US: u64 = 1_500_000;
 
-/// The same by byte counters, which may be read only every five seconds.
+/// A live node's traffic appears in byte counters within this time. They may be read only every 5
+/// s.
 const COUNTED_WITHIN_US: u64 = 11_000_000;
 
-/// So many probes of a node show that it has been there for a while.
+/// The number of probes that shows that a sender has been running for a while.
 const SHOWN: u8 = 5;
 
-/// What probes say of a link in one direction.
+/// The measured state of a link in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reachability {
-    /// Nobody can say: a node is not there or does not report, or has no probes.
+    /// There is no measurement, because a node is down, does not report or sends no probes.
     Unknown,
-    /// Messages arrive, but for those that were lost.
+    /// Messages arrive, possibly with some loss.
     Open { lost: ProbeLoss },
-    /// Nothing arrives.
+    /// No messages arrive.
     Closed {
-        /// For so long, in microseconds of cluster time.
+        /// The cluster time since the last message arrived.
         for_us: u64,
     },
 }
 
-/// What was measured of the link from one node to another.
+/// The measurements of a directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MeasuredLink {
     pub reachability: Reachability,
-    /// There and back, in microseconds of cluster time.
+    /// The round-trip time, in cluster time.
     pub round_trip_us: Option<u64>,
-    /// Nothing passes, and no fault explains it.
+    /// Whether the link drops all messages although no fault is injected.
     pub is_broken: bool,
 }
 
-/// What was measured of the link from one node to another.
+/// Returns the measurements of the link from one node to another.
 #[must_use]
 pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let seen = Evidence::of(view);
@@ -59,7 +60,7 @@ pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     MeasuredLink { reachability: seen.reachability(from, to), round_trip_us, is_broken: seen.is_broken(from, to) }
 }
 
-/// The nodes that are there, in groups within which they reach each other: more than one is a partition.
+/// Groups the live nodes into connected components. More than one group indicates a partition.
 #[must_use]
 pub fn groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     let seen = Evidence::of(view);
@@ -76,20 +77,22 @@ pub fn groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     groups
 }
 
-/// What is to be said of the links on which nothing passes although no fault explains it; nothing where all are whole.
+/// Describes the links that are blocked without an injected fault. The text is empty if there are
+/// none.
 #[must_use]
 pub fn broken_links(view: &ClusterView) -> String {
     list(&Evidence::of(view).broken(None))
 }
 
 impl Evidence<'_> {
-    /// What a node measured of its links with a peer, and its time now: of the same clock.
+    /// Returns a node's measurements of its link to `peer`, and the current time on that node's
+    /// clock.
     fn probed<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
         let probed = node.surroundings.links.iter().find(|link| link.peer == peer)?;
         self.reports(node).then(|| (probed, node.reported_us.saturating_add(self.behind_cluster_us(node))))
     }
 
-    /// Whether a node sends: it says so itself, or a node other than `but` hears it.
+    /// Whether a node is alive, according to its own report or to a peer other than `but`.
     fn is_there(&self, node: &NodeView, but: NodeId) -> bool {
         let hears = |other: &NodeView| {
             let silent_for_us =
@@ -99,7 +102,7 @@ impl Evidence<'_> {
         !self.presence(node).is_gone() && (self.reports(node) || self.view.nodes.iter().any(hears))
     }
 
-    /// Whether another node has heard this one lately, and since the console lost it.
+    /// Whether a peer has had recent contact with the node, after the console lost its connection.
     pub(super) fn is_heard_by_peers(&self, node: &NodeView) -> bool {
         let lost_us = match node.run_state {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
@@ -118,8 +121,9 @@ impl Evidence<'_> {
         })
     }
 
-    /// Whether the receiver's byte counter stands still although the sender must be sending. Followers send each other no
-    /// messages, and a member whose disk hangs sends none at all.
+    /// Whether the receiver's byte counter is unchanged although the sender must be sending.
+    ///
+    /// Followers send each other no messages, and a member whose disk hangs sends none at all.
     fn is_blocked(&self, sender: &NodeView, receiver: &NodeView) -> bool {
         let Some(here) = receiver.traffic_with(sender.id).filter(|here| here.silent_us > self.patience_us) else {
             return false;
@@ -129,38 +133,41 @@ impl Evidence<'_> {
         }
         let there = sender.traffic_with(receiver.id);
         let is_sending = there.is_some_and(|there| there.sending_us > self.patience_us);
-        // A role explains only the part of the silence that came after it began.
+        // A role implies traffic only if the node had that role long enough before the counters
+        // were read.
         let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
         let has_held = |node: &NodeView| {
             node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.patience_us)
         };
         let has_held_role = has_held(sender);
-        // A candidate asks again before its longest election timeout is over, so its silence needs a margin.
+        // A candidate may wait a whole election timeout between requests, so allow a margin.
         let campaigns = matches!(sender.role, Some(Role::PreCandidate | Role::Candidate))
             && !receiver.is_learner
             && here.silent_us > self.patience_us + self.patience_us / 10
             && (has_held_role || receiver.role == Some(Role::Leader) && has_held(receiver));
-        // Without its counters, a leader that serves no reads may be silent because its disk hangs.
+        // A leader that fails reads and reports no counters may be silent because its disk hangs.
         let may_hang = there.is_none() && self.fails_reads(sender);
         let leads =
             sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
-        // A follower that still names a former leader has a hanging disk, and is silent for that reason.
+        // Ignore a follower that still names a former leader, because its silence indicates a hung
+        // disk.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
         let answers = follows && has_held_role && there.is_some_and(|it| it.silent_us == 0);
         is_sending || campaigns || leads || answers
     }
 
-    /// For how long nothing has arrived on a link, if it is closed.
+    /// Returns how long a link has been silent, if the link is closed.
     pub(super) fn closed_for_us(&self, from: NodeId, to: NodeId) -> Option<u64> {
         if let Reachability::Closed { for_us } = self.reachability(from, to) { Some(for_us) } else { None }
     }
 
-    /// The hold for a link on which a fault is in force.
+    /// Returns the problem for a link that has an injected fault.
     pub(super) fn fault_hold(&self, from: NodeId, to: NodeId) -> Option<Hold> {
         Some(Hold::Link { from, to, rule: self.view.rules_on(from, to).next()? })
     }
 
-    /// Whether messages to or from a node are often late. A link counts for the end that has more such links.
+    /// Detects that messages to or from a node are often late. Each slow link is attributed to the
+    /// endpoint with more slow links.
     pub(super) fn lateness(&self, node: NodeId) -> Option<Hold> {
         let alarms = || self.view.alarms.iter().filter(|alarm| alarm.kind == AlarmKind::LateMessages);
         let count = |node: NodeId| alarms().filter(|alarm| alarm.node == node || alarm.about == node).count();
@@ -169,7 +176,7 @@ impl Evidence<'_> {
         (is_inbound || is_outbound).then_some(Hold::Late { is_inbound })
     }
 
-    /// The hold for a broken link.
+    /// Returns the problem for a link that is blocked without an injected fault.
     pub(super) fn broken_hold(&self, from: NodeId, to: NodeId) -> Hold {
         let is_polled = self.view.node(to).is_some_and(|node| node.vitals.polling.is_some());
         if is_polled { Hold::Blocked { from, to } } else { Hold::Broken { from, to } }
@@ -197,7 +204,8 @@ impl Evidence<'_> {
                 None => Reachability::Unknown,
             };
         }
-        // The receiver does not report here, but may have told the sender.
+        // Without the receiver's report, use the loss statistics that the receiver sent to the
+        // sender.
         match self.probed(sender, to) {
             Some((LinkMeasurements { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
@@ -208,18 +216,19 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether nothing passes from one node to another, and no fault explains it.
+    /// Whether a link drops all messages although no fault is injected.
     pub(super) fn is_broken(&self, from: NodeId, to: NodeId) -> bool {
         let Some((sender, receiver)) = self.view.node(from).zip(self.view.node(to)) else { return false };
         let Some((here, now_us)) = self.probed(receiver, from) else { return self.is_blocked(sender, receiver) };
-        // Most links are whole, and this is asked often.
+        // Return early for a healthy link, because this function is called often.
         if now_us.saturating_sub(here.due_since_us.max(here.heard_at_us.unwrap_or(0))) < SILENT_US {
             return false;
         }
-        // A sender that has just started has not sent much.
+        // A sender that has just started has sent too few probes to show that the link is broken.
         let has_sent = match self.probed(sender, to) {
             Some((there, now_us)) => now_us.saturating_sub(there.due_since_us) >= SILENT_US,
-            // It has restarted and sent no probe yet. A remote node may also lack probes because it cannot connect.
+            // The sender has restarted and sent no probe yet. A remote sender qualifies only
+            // shortly after its start, because it also lacks probes when it cannot connect.
             None if self.reports(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
             None => self.view.nodes.iter().any(|node| {
                 let of_sender = self.probed(node, from).filter(|_| node.id != to);
@@ -232,24 +241,25 @@ impl Evidence<'_> {
             && self.view.rules_on(from, to).next().is_none()
     }
 
-    /// The broken links of a node, or all, as what holds up whoever should hear something.
+    /// Returns the broken links of one node or of all nodes, each attributed to its receiver.
     pub(super) fn broken(&self, node: Option<NodeId>) -> Vec<(NodeId, Hold)> {
         let ids = || self.view.nodes.iter().map(|node| node.id);
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let concerned = |from, to| from != to && node.is_none_or(|node| node == from || node == to);
         let broken = pairs.filter(|(from, to)| concerned(*from, *to) && self.is_broken(*from, *to));
-        // An alarm explains the silence of a node that its peers refuse.
+        // Skip the links of a node whose silence is already explained by an alarm.
         let is_explained = |node| self.exclusion(node).is_some() || self.disabling_cause(node).is_some();
         let unexplained = broken.filter(|(from, to)| !is_explained(*from) && !is_explained(*to));
         unexplained.map(|(from, to)| (to, self.broken_hold(from, to))).collect()
     }
 
-    /// Whether two nodes can speak with each other, as far as faults and probes tell; a node can with itself.
+    /// Whether two nodes can communicate, according to faults and probes. A node is connected to
+    /// itself.
     pub(super) fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
         self.view.are_connected(one, other) && !(self.is_broken(one, other) || self.is_broken(other, one))
     }
 
-    /// What is with a link; `None` where one of the nodes is not known.
+    /// Diagnoses one link. Returns `None` if either node is unknown.
     pub(super) fn why_link(&self, from: NodeId, to: NodeId) -> Option<Reason> {
         let (sender, receiver) = self.view.node(from).zip(self.view.node(to))?;
         let gone = [sender, receiver].into_iter().find_map(|node| Some((node.id, self.hold_of_presence(node)?)));

@@ -1,20 +1,21 @@
-//! Compares the logs of the nodes: the state of each entry on each node, and the entries that stand out.
+//! Compares the nodes' logs to find the state of each entry on each node.
 //!
-//! Reports have different ages. A follower never shows an entry of its leader's term that the leader's report does not have yet.
+//! Reports have different ages, so a follower's entries from the current term are hidden until the
+//! leader's report includes them.
 
 use crate::model::{ClusterView, EntryContent, NodeView};
 use crate::raft::{Index, NodeId, Role, Term};
 
-/// In real time, more writes a second than this scroll by too fast to read.
+/// Above this write rate, log entries scroll by too fast to read.
 const READABLE_PER_SECOND: f32 = 20.0;
 
-/// What an entry is on a node.
+/// The state of one log entry on one node. The payload is the entry's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cell {
     Unknown,
     Missing,
     Snapshot,
-    /// It has another term than the leader's, which is the number.
+    /// The entry's term differs from that of the leader's entry at the same index.
     Conflict(u64),
     Pending(u64),
     Committed(u64),
@@ -22,7 +23,8 @@ pub enum Cell {
 }
 
 impl Cell {
-    /// The entry's label, or else its term, between the marks of its state. `None` if the log does not have the entry.
+    /// Formats the entry's label or term in brackets that show its state. Returns `None` if the log
+    /// does not have the entry.
     #[must_use]
     pub fn marked(self, label: Option<String>) -> Option<String> {
         let (open, term, close) = match self {
@@ -36,7 +38,8 @@ impl Cell {
     }
 }
 
-/// The leader by whose report a follower's has to be read: what it does not have yet, the follower shows later.
+/// Returns `leader` if it is running and `node` follows it. A follower is never displayed ahead of
+/// this leader's report.
 fn older_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a NodeView> {
     let follows = |leader: &&NodeView| {
         node.role != Some(Role::Leader) && node.leader == Some(leader.id) && node.term == leader.term
@@ -44,7 +47,7 @@ fn older_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a
     leader.filter(follows).filter(|leader| leader.is_running() && !leader.is_stale())
 }
 
-/// What the entry at `index` is on a node.
+/// Returns the state of the entry at `index` on a node.
 #[must_use]
 pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     let Some(status) = node.status() else { return Cell::Unknown };
@@ -59,7 +62,8 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     if of_leader.and_then(|leader| leader.last).is_some_and(|last| index > last.index) {
         return Cell::Missing;
     }
-    // A leader that has restarted knows less about earlier terms than its followers.
+    // Apply the leader's commit index only to its own term, because it may be too low after a
+    // restart.
     let commit = of_leader
         .filter(|leader| leader.term == Some(term))
         .and_then(|leader| leader.commit)
@@ -73,17 +77,18 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     }
 }
 
-/// Entries of one node that stand out.
+/// A range of entries on one node that are conflicting, missing or uncommitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Standout {
     pub from: u64,
     pub to: u64,
     pub node: NodeId,
-    /// They are not the leader's; otherwise they are missing, or not committed.
+    /// True if the entries conflict with the leader's log, and false if they are missing or
+    /// uncommitted.
     pub is_conflict: bool,
 }
 
-/// Where a node's log has other terms than the leader's.
+/// Returns the index ranges in which a node's terms differ from the leader's.
 fn conflicts(node: &NodeView, leader: &NodeView) -> Vec<(u64, u64)> {
     let (Some(mine), Some(theirs)) = (node.status(), leader.status()) else { return Vec::new() };
     let (first, last) = (mine.first_index.max(theirs.first_index).0, mine.last.index.min(theirs.last.index).0);
@@ -106,7 +111,7 @@ fn conflicts(node: &NodeView, leader: &NodeView) -> Vec<(u64, u64)> {
     found
 }
 
-/// All that stands out: entries that are in conflict, missing, or not committed; by index.
+/// Returns all ranges of conflicting, missing or uncommitted entries, sorted by index.
 #[must_use]
 pub fn standouts(view: &ClusterView) -> Vec<Standout> {
     let leader = view.leader();
@@ -124,7 +129,7 @@ pub fn standouts(view: &ClusterView) -> Vec<Standout> {
         for (from, to) in conflicts {
             add(from, to, true);
         }
-        // What a node lacks that does not run is no news.
+        // A stopped node is expected to lack entries, so only running nodes are checked.
         if node.is_running() {
             let clipped = older_leader(node, leader)
                 .and_then(|leader| leader.last)
@@ -138,7 +143,7 @@ pub fn standouts(view: &ClusterView) -> Vec<Standout> {
     all
 }
 
-/// Whether cells show what entries hold, and not their terms. Under load, more entries fit as terms.
+/// Whether log cells show values instead of terms. Terms are narrower, so they are used under load.
 #[must_use]
 pub fn shows_values(view: &ClusterView) -> bool {
     let mut ends = view.nodes.iter().filter_map(|node| node.last).map(|last| last.index.0);
@@ -152,7 +157,8 @@ fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {
     view.past.leaders.iter().rfind(|past| past.term == term).map(|past| past.leader)
 }
 
-/// A word or two for a node's entry: its value, or else its term. Raft's own entries begin with `*`.
+/// Returns a short label for an entry: its value, or else its term. Internal entries begin with
+/// `*`.
 #[must_use]
 pub fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String> {
     let term = node.term_at(index)?;
@@ -167,7 +173,7 @@ pub fn label(view: &ClusterView, node: &NodeView, index: Index) -> Option<String
     })
 }
 
-/// The first write that the leader will replace: its value, and the nodes that hold it.
+/// Returns the value of the first write that the leader will overwrite, and the nodes that hold it.
 #[must_use]
 pub fn conflicting_write(view: &ClusterView) -> Option<(&str, Vec<NodeId>)> {
     let conflicts = standouts(view).into_iter().filter(|one| one.is_conflict);

@@ -1,32 +1,7 @@
-//! What the reports of a cluster's nodes mean: does it take writes, who is there, why not, and what fixes it.
+//! Interprets node reports: whether the cluster accepts writes, why it does not, and how to fix it.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `evidence.rs` | who is there and who leads, by the best evidence there is |
-//! | `verdict.rs` | the verdict on writes: unknown, stalled, slow, idle or ok |
-//! | `explain.rs` | why, and the operation that fixes it |
-//! | `integrity.rs` | different data, and second clusters |
-//! | `next_step.rs`, `procedures.rs` | the evidence for a reason, and what to do about it |
-//! | `causes.rs` | problems that another engine's replies show |
-//! | `indirect.rs` | members that this console cannot ask |
-//! | `undecided.rs` | how long a one-shot command must watch |
-//! | `elections.rs` | past elections and restarts |
-//! | `leaderless.rs`, `entries.rs` | why no node leads; why an entry is not committed, or gone |
-//! | `links.rs` | what probes and byte counters found of the links between nodes |
-//! | `logs.rs` | the state of each entry on each node |
-//! | `questions.rs` | reads, refused commands, leadership, what may fail next |
-//! | `outages.rs` | the most recent outage |
-//! | `upkeep.rs` | what needs somebody before it fails: certificates, disks, clocks, versions |
-//! | `forecast.rs`, `forecast_words.rs` | what an operation will lead to |
-//! | `score.rs` | whether it did |
-//! | `reason.rs`, `words.rs` | the reasons as data and as sentences |
-//! | `history.rs` | the record of what a session saw |
-//! | `moments.rs` | how it went, second by second |
-//! | `before.rs` | what nodes' journals say of the time before it |
-//!
-//! Kept true: pure; everything that says whether a cluster works asks here, so that no two places disagree; what was not
-//! reported is not guessed.
-//! Not here: how reports are had (`session/`), how they are drawn (`tui/`, `report/`).
+//! All health information in the console comes from this module, so that no two outputs disagree.
+//! The module does no I/O and never guesses a value that was not reported.
 
 mod before;
 mod causes;
@@ -85,7 +60,7 @@ use crate::model::narrate::who_leads;
 use crate::model::{ClusterView, Pace, SafetyVerdict};
 use crate::util::units::{counted, or_dash};
 
-/// `3 voters`, or `2 voters and 1 learner`.
+/// Formats the membership, such as `3 voters` or `2 voters and 1 learner`.
 #[must_use]
 pub fn membership_words(view: &ClusterView) -> String {
     let voters = counted(view.members.voters().len(), "voter", "voters");
@@ -95,7 +70,7 @@ pub fn membership_words(view: &ClusterView) -> String {
     }
 }
 
-/// One sentence: who leads, how many nodes are up, whether writes go through.
+/// Summarizes the leader, the number of nodes that are up and the write status in one line.
 #[must_use]
 pub fn summary(view: &ClusterView) -> String {
     let seen = evidence::Evidence::of(view);
@@ -114,14 +89,15 @@ pub fn summary(view: &ClusterView) -> String {
     format!("{leads}, {count}, {}", sentence(view))
 }
 
-/// What `safety ok` covers on a polled cluster, in parentheses. It is empty for raft-tui's own nodes, where all rules are checked.
+/// Returns a suffix that states the limits of `safety ok` on a polled cluster. The suffix is empty
+/// for native nodes, where all rules are checked.
 #[must_use]
 pub fn safety_scope(view: &ClusterView) -> String {
     let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;
     if is_partial { " (terms and indices, not data)".to_owned() } else { String::new() }
 }
 
-/// The summary without what changes all the time: ages, rates, and whether anybody writes just now.
+/// Summarizes the cluster without volatile values such as ages, rates and write activity.
 #[must_use]
 pub fn standing(view: &ClusterView) -> String {
     let verdict = verdict(view);
@@ -130,13 +106,13 @@ pub fn standing(view: &ClusterView) -> String {
     format!("{}, {} up, {word} {reason}", who_leads(view), or_dash(up(view)))
 }
 
-/// Whether the cluster is quiet and runs at real pace.
+/// Whether the cluster is healthy, has no client activity and runs in real time.
 #[must_use]
 pub fn is_idle(view: &ClusterView) -> bool {
     view.pace == Pace::REAL && is_quiet(view)
 }
 
-/// Whether nothing is wrong and nothing happens: only timers and counts of heartbeats change.
+/// Whether the cluster is healthy and inactive, so that only timers and heartbeat counts change.
 #[must_use]
 pub fn is_quiet(view: &ClusterView) -> bool {
     let applied = view.leader().and_then(|leader| leader.applied);
@@ -148,7 +124,7 @@ pub fn is_quiet(view: &ClusterView) -> bool {
         && up(view) == Some(view.nodes.len())
 }
 
-/// The verdict with its reason: `writes stalled for 4.2s: …`.
+/// Formats the write status with its reason, such as `writes stalled for 4.2s: …`.
 #[must_use]
 pub fn sentence(view: &ClusterView) -> String {
     let verdict = verdict(view);

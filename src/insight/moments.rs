@@ -9,13 +9,13 @@ use super::history::{History, push};
 use super::verdict::{Verdict, as_running, verdict};
 use crate::model::{ClusterView, Latency, PastFault, PastMoment, RunState};
 
-/// Cluster time that a moment covers, in microseconds.
+/// The cluster time covered by one timeline sample.
 const MOMENT_US: u64 = 1_000_000;
 
-/// An hour of moments.
+/// The maximum number of timeline samples kept, which covers one hour.
 const MOMENTS_MAX: usize = 3_600;
 
-/// Most faults that are kept.
+/// The maximum number of past faults kept.
 const FAULTS_MAX: usize = 128;
 
 impl History {
@@ -36,7 +36,7 @@ impl History {
         };
     }
 
-    /// Faults, and nodes that do not run, from when they were first seen until they are seen no more.
+    /// Records when each injected fault and each node outage begins and ends.
     pub(super) fn see_faults(&mut self, view: &ClusterView) {
         let texts = view.faults.iter().map(|fault| fault.text.clone());
         let gone = view.nodes.iter().filter_map(|node| match node.run_state {
@@ -72,7 +72,7 @@ fn moment(view: &ClusterView) -> PastMoment {
         Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => (None, None),
     };
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
-    // Without writes the latencies are those of former ones.
+    // Without current writes, the reported latency is outdated.
     let latency = latency.filter(|_| is_written).unwrap_or_default();
     PastMoment {
         at_us: view.now_us,
@@ -85,28 +85,28 @@ fn moment(view: &ClusterView) -> PastMoment {
     }
 }
 
-/// The window of [`lately`], in microseconds of cluster time.
+/// The cluster time covered by the recent write statistics.
 const LATELY_US: u64 = 60_000_000;
 
-/// How the writes of all clients went lately, whoever sent them.
+/// Recent write statistics across all clients.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lately {
-    /// Commands applied a second, on average.
+    /// The average number of commands applied per second.
     pub per_second: f32,
-    /// Of the usual second, and of the slowest.
+    /// The median of the per-second p50 latencies, and the maximum of the per-second p99 latencies.
     pub latency: Latency,
-    /// Commands applied a second, for each second that was seen, the oldest first.
+    /// The write rate of each observed second, oldest first.
     pub rates: Vec<f32>,
 }
 
-/// How writes went in the last minute of cluster time, as far as this session saw; `None` where nobody wrote.
+/// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
 #[must_use]
 pub fn lately(view: &ClusterView) -> Option<Lately> {
     let from_us = view.now_us.saturating_sub(LATELY_US);
     let moments = view.past.moments.iter().rev().take_while(|moment| moment.at_us >= from_us);
     let mut moments: Vec<_> = view.past.now.iter().chain(moments).collect();
     moments.reverse();
-    // While writes stand still, none are applied.
+    // Samples taken during a stall have no rate and count as zero.
     let rates: Vec<_> = moments.iter().map(|moment| moment.per_second.unwrap_or(0.0)).collect();
     let per_second = rates.iter().sum::<f32>() / rates.len().max(1) as f32;
     let mut usual: Vec<_> = moments.iter().filter_map(|moment| moment.latency.p50_us).collect();

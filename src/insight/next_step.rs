@@ -1,6 +1,7 @@
 //! The evidence for an explanation, and what the operator should do next.
 //!
-//! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and never run.
+//! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and
+//! never run.
 
 use super::evidence::Evidence;
 use super::indirect::{is_lost_by_peers, is_up_by_peers};
@@ -11,14 +12,14 @@ use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe,
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, duration};
 
-/// More lines of evidence than this are counted, not shown.
+/// The maximum number of evidence lines. Further lines are replaced by a count.
 const EVIDENCE_MAX: usize = 8;
 
-/// What to do about a problem. Both texts are safe to show.
+/// Advice for the operator. Both texts are sanitized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
     pub text: String,
-    /// A command of the console, or of the engine's own tool.
+    /// A command for this console or for the engine's command-line tool.
     pub command: Option<String>,
 }
 
@@ -39,7 +40,7 @@ pub(super) fn address(node: &NodeView) -> &str {
     node.reach.as_ref().map(|reach| reach.address.as_str()).filter(|address| !address.is_empty()).unwrap_or("HOST:PORT")
 }
 
-/// What to do about a node that its peers hear, and this console does not.
+/// Returns advice for a node that its peers can reach but this console cannot.
 fn reach_from_here(it: &NodeView) -> NextStep {
     let (node, address) = (it.id, address(it));
     NextStep::say(match it.reach.as_ref().and_then(|reach| reach.failure) {
@@ -56,13 +57,13 @@ fn reach_from_here(it: &NodeView) -> NextStep {
 }
 
 impl Evidence<'_> {
-    /// The reporting node whose log is the best to continue from.
+    /// Returns the reporting node with the newest log, from which the cluster could be recovered.
     fn best_survivor(&self) -> Option<NodeId> {
         let intact = self.reporting().filter(|node| self.exclusion(node.id).is_none());
         intact.max_by_key(|node| (node.last, node.commit)).map(|node| node.id)
     }
 
-    /// What to do about a reason; `None` if nothing is wrong, or the problem passes by itself.
+    /// Returns advice for a diagnosis, or `None` if nothing is wrong or the problem is transient.
     pub(super) fn next_step(&self, reason: &Reason) -> Option<NextStep> {
         let of_nodes = || {
             let (symptoms, causes): (Vec<_>, Vec<_>) =
@@ -129,7 +130,8 @@ impl Evidence<'_> {
                     Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
-            // An endpoint without a member may be the member that is missing, unless that has an address.
+            // An unidentified endpoint may be the missing member, unless that member's address is
+            // known.
             Reason::Good { missing, .. } => self
                 .endpoint_step()
                 .filter(|_| !missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. })))
@@ -178,7 +180,8 @@ impl Evidence<'_> {
         } else {
             format!("start {nodes}")
         };
-        // A recovery discards the others' data, so it is not suggested for members that are merely sealed or paused.
+        // A recovery discards the others' data, so it is not suggested for members that are merely
+        // sealed or paused.
         let is_alive =
             |voter| missing.iter().all(|(node, hold)| *node != voter || responds(hold) || *hold == Hold::Paused);
         match self
@@ -201,7 +204,8 @@ impl Evidence<'_> {
         self.procedure(Repair::Expose, it.id).filter(|_| is_closed).unwrap_or_else(|| reach_from_here(it))
     }
 
-    /// What to do about a member that seems to have exited. Removal is mentioned only if its peers miss it too.
+    /// Returns advice for a member that seems to have exited. Removal is suggested only if its
+    /// peers have also lost contact.
     fn bring_back(&self, it: &NodeView, is_missed: bool) -> NextStep {
         let node = it.id;
         let start = self.procedure(Repair::Start, node).map_or_else(|| format!("start {node}"), |step| step.text);
@@ -305,7 +309,8 @@ impl Evidence<'_> {
         }))
     }
 
-    /// A slow disk delays all writes while its node leads.
+    /// Returns advice for a slow disk. A leader should transfer leadership, since it delays all
+    /// writes.
     fn relieve_disk(&self, node: NodeId) -> NextStep {
         let look = format!("find out why the disk of {node} is slow, or use a faster disk");
         let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
@@ -329,7 +334,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// The observations behind a reason, one sentence each.
+    /// Returns the observations that support a diagnosis, one per line.
     pub(super) fn evidence(&self, reason: &Reason) -> Vec<String> {
         let mut lines = Vec::new();
         if matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. }) {
@@ -339,7 +344,8 @@ impl Evidence<'_> {
             lines.extend(self.view.node(*node).into_iter().flat_map(|it| self.evidence_of(it, hold)));
         }
         let is_fine = reason.is_good() && reason.missing().is_empty();
-        // Nodes know causes that do not show in their Raft state, such as a refused data directory.
+        // Add alarms, because they reveal causes outside the Raft state, such as a rejected data
+        // directory.
         let is_told = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
         let is_urgent = |kind: &AlarmKind| {
             matches!(

@@ -10,7 +10,7 @@ use crate::model::{ClusterView, OutageParts};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, MessageKind, NodeId, Term};
 
-/// The start of a leadership.
+/// The start of one leader's term.
 #[derive(Clone, Copy)]
 struct Leadership {
     leader: NodeId,
@@ -41,7 +41,8 @@ impl Evidence<'_> {
         })
     }
 
-    /// The leaderships in the journals and those seen since, oldest first. A leader's own journal may be unreachable.
+    /// Returns all known leaders, oldest first. Followers' journals are also used, because a
+    /// leader's own journal may be unavailable.
     fn leaderships(&self) -> Vec<Leadership> {
         let mut by_term = BTreeMap::new();
         for (node, event, ago_us) in self.journal() {
@@ -60,13 +61,13 @@ impl Evidence<'_> {
         by_term.into_values().collect()
     }
 
-    /// The outage between two consecutive leaderships, unless the first leader handed over.
+    /// Returns the outage between two consecutive leaders, or `None` for a leadership transfer.
     fn outage_between(&self, old: Leadership, new: Leadership) -> Option<Reason> {
         let (mut began_ago_us, mut cause) = (new.ago_us, None);
         for (node, event, ago_us) in self.journal().filter(|(_, event, _)| (old.term..=new.term).contains(&event.term))
         {
             let is_old_leader = node == old.leader && ago_us <= old.ago_us;
-            // Each of these events shows that writes had already stopped this much earlier.
+            // Estimate how long before the event the writes must have stopped.
             let earlier_us = match event.kind {
                 EventKind::SteppedDown { why: StepDownReason::HandedOver }
                     if is_old_leader && (event.term, new.term) == (old.term.next(), old.term.next()) =>

@@ -1,4 +1,5 @@
-//! Fills in an engine's [`Procedure`](crate::model::Procedure) for one member. Names come from servers, so commands quote them.
+//! Fills in an engine's [`Procedure`](crate::model::Procedure) template for one member. Names come
+//! from servers, so they are quoted in commands.
 
 use super::evidence::Evidence;
 use super::next_step::{NextStep, address};
@@ -6,7 +7,8 @@ use crate::model::Repair;
 use crate::raft::NodeId;
 use crate::util::text::{is_safe, safe, shell_word};
 
-/// Replaces placeholders in one pass, because a value may look like one. Returns `None` if a needed value is missing.
+/// Replaces placeholders in a single pass, because a value may itself contain a placeholder.
+/// Returns `None` if a required value is missing.
 fn fill(template: &str, values: &[(&str, Option<String>)]) -> Option<String> {
     let mut filled = String::new();
     for piece in template.split_inclusive('}') {
@@ -18,7 +20,8 @@ fn fill(template: &str, values: &[(&str, Option<String>)]) -> Option<String> {
     Some(safe(&filled))
 }
 
-/// Quotes a value, unless it cannot be shown exactly or a tool would take it for a flag.
+/// Quotes a value for the shell. Returns `None` if it cannot be displayed exactly or looks like a
+/// flag.
 fn argument(value: &str) -> Option<String> {
     (is_safe(value) && !value.is_empty() && !value.starts_with('-') && !value.contains('`')).then(|| shell_word(value))
 }
@@ -42,7 +45,7 @@ impl Evidence<'_> {
         self.fill_procedure(repair, values.into())
     }
 
-    /// The same for an address whose member is unknown.
+    /// Fills in a repair procedure for an address whose member is unknown.
     pub(super) fn procedure_at(&self, repair: Repair, address: &str) -> Option<NextStep> {
         let address = Some(address.to_owned());
         self.fill_procedure(

@@ -1,5 +1,5 @@
-//! What is answered to other questions than those about writes, nodes and entries: reads, refused commands, leadership, and
-//! what may fail next.
+//! What is answered to other questions than those about writes, nodes and entries: reads, refused
+//! commands, leadership, and what may fail next.
 //!
 //! Kept true: `None` where the reason is the same as that of the writes.
 //! Not here: the record of the past itself (`history.rs`).
@@ -12,7 +12,7 @@ use crate::model::NodeView;
 use crate::raft::{NodeId, Role};
 
 impl Evidence<'_> {
-    /// Which of several leaders counts.
+    /// Detects stale leaders that coexist with the leader of the newest term.
     pub(super) fn two_leaders(&self) -> Option<Reason> {
         let leader = self.leader()?;
         let stale = |node: &NodeView| {
@@ -25,7 +25,7 @@ impl Evidence<'_> {
         (!stale.is_empty()).then_some(Reason::TwoLeaders { leader: leader.id, term, stale })
     }
 
-    /// Why reads wait; `None`: for what writes wait for, too.
+    /// Diagnoses reads. Returns `None` if the diagnosis for writes applies instead.
     pub(super) fn why_reads_wait(&self) -> Option<Reason> {
         let leader = self.leader()?;
         if !self.could_commit() || self.since_leader_us().is_some_and(|since_us| since_us > self.patience_us) {
@@ -47,7 +47,7 @@ impl Evidence<'_> {
         Some(Reason::ReadsFlow { waiting })
     }
 
-    /// Why commands are refused or wait; `None`: nobody could take them.
+    /// Explains why the leader refuses or delays commands. Returns `None` without a working leader.
     pub(super) fn why_refused(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| self.could_commit())?;
         let (recent, status) = (&leader.own.as_ref()?.metrics.recent, leader.status()?);
@@ -67,7 +67,8 @@ impl Evidence<'_> {
         Some(Reason::NothingRefused)
     }
 
-    /// Whose loss stops the writes; `None` where they are stopped.
+    /// Reports which node failures would stop writes. Returns `None` if writes are already
+    /// unhealthy.
     pub(super) fn what_may_fail(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| verdict(self.view).is_good() && self.view.knows_voters())?;
         let spare = spare(self.view);

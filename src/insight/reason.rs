@@ -1,7 +1,4 @@
-//! Why writes wait, a node is behind or an entry is not committed, as data.
-//!
-//! Kept true: names and numbers are those that nodes reported.
-//! Not here: which reason it is (`explain.rs`), its sentence (`words.rs`).
+//! The data types of a diagnosis. All names and numbers in them come from node reports.
 
 use super::verdict::Verdict;
 use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, OutageParts};
@@ -9,424 +6,461 @@ use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::units::percent;
 
-/// Why a node's copy of the log is missing where it is needed.
+/// A problem that keeps a node from replicating, voting or serving clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// Its process has ended.
+    /// The node's process has exited.
     Down,
-    /// It was added, and has never joined.
+    /// The node was added to the configuration but has never joined.
     NotJoined,
-    /// It was frozen on purpose.
+    /// The node was paused deliberately.
     Paused,
     Sealed,
     Halted,
-    /// It opens its store.
+    /// The node is opening its storage.
     Starting,
-    /// Neither this console nor a leader hears it.
+    /// Neither this console nor a leader has recent information about the node.
     Unheard,
-    /// The console cannot reach it, and no other node hears it.
+    /// Neither this console nor any peer can reach the node.
     Unreachable {
         failure: ConnectFailure,
-        /// For how long its leader has not heard it, if a leader says so.
+        /// The time since the node last responded to its leader, if known.
         silent_us: Option<u64>,
     },
-    /// This console cannot ask it, and no other member reports on it.
+    /// This console cannot query the node, and no other member reports on it.
     Unknown,
-    /// This console cannot ask it, and the other members have lost contact with it.
+    /// This console cannot query the node, and the other members have lost contact with it.
     Lost,
-    /// The engine's replies show this problem.
+    /// The engine's API reports a problem with the node.
     Reported(Cause),
-    /// An alarm explains why it cannot talk to its peers.
+    /// An alarm explains why the node cannot communicate with its peers.
     Excluded {
         kind: AlarmKind,
     },
-    /// It runs, and nothing passes between it and the leader in either direction.
+    /// The node is running, but its links to and from the leader are both blocked.
     Isolated {
         leader: NodeId,
     },
-    /// Like `Broken`, in a cluster into which no faults can be injected.
+    /// A link in a polled cluster drops all messages.
     Blocked {
         from: NodeId,
         to: NodeId,
     },
-    /// It runs, and has no leader although the others do.
+    /// The node is running without a leader, although the other nodes have one.
     Leaderless,
-    /// Reads through it fail, or get no answer.
+    /// Reads through the node fail or get no response.
     NotServing,
-    /// Its data differs from the majority's.
+    /// The node's data differs from the majority's.
     Diverged,
-    /// Another cluster responds at its address.
+    /// Another cluster responds at the node's address.
     OtherCluster,
-    /// It has completed no sync for so long, in microseconds, although it has entries to write.
+    /// The node has entries to write, but has completed no sync for `for_us`.
     DiskStuck {
         for_us: u64,
     },
-    /// Its median sync takes so long, in microseconds.
+    /// The node's disk is slow, with a median sync time of `us` microseconds.
     SlowSync {
         us: u64,
     },
-    /// It has restarted so often in the last minute.
+    /// The node has restarted repeatedly in the last minute.
     Restarts {
         times: usize,
     },
-    /// Messages to it, or from it, often arrive late.
+    /// Messages to or from the node often arrive late.
     Late {
         is_inbound: bool,
     },
-    /// Nothing passes from one node to the other.
+    /// An injected fault drops all messages on a link.
     Cut {
         from: NodeId,
         to: NodeId,
     },
-    /// Nothing passes from one node to the other, and no fault explains it.
+    /// A link drops all messages although no fault is injected.
     Broken {
         from: NodeId,
         to: NodeId,
     },
-    /// The leader has not heard it, and no fault that is known explains that.
+    /// The node does not respond to its leader, for no known reason.
     Silent {
-        /// For so long, in microseconds of cluster time.
+        /// The cluster time since the node's last response.
         for_us: u64,
     },
-    /// It may have lost a part of its log, so its copies do not count.
+    /// The node may have lost part of its log, so it does not count toward a quorum.
     Quarantined,
-    /// A write takes long on its disk.
+    /// Writes to the node's disk are slow.
     Disk {
-        /// So long, in microseconds of cluster time.
+        /// The duration of a disk write, in cluster time.
         for_us: u64,
-        /// An injected fault blocks all its writes.
+        /// Whether an injected fault blocks all writes to the disk.
         is_stalled: bool,
     },
-    /// It is being sent a snapshot.
+    /// The node is receiving a snapshot.
     Snapshot {
-        /// How much of it has arrived, in percent.
+        /// The percentage of the snapshot received so far.
         percent: u64,
     },
-    /// Something is done to the link from one node to the other.
+    /// An injected fault degrades a link.
     Link {
         from: NodeId,
         to: NodeId,
-        /// The first rule that is in force on it.
+        /// The first active fault rule on the link.
         rule: LinkRule,
     },
-    /// Its leader still looks for the place where the logs agree.
+    /// The leader is still searching for the last entry on which both logs agree.
     Probing {
-        /// How many entries it lacks at most.
+        /// An upper bound on the number of missing entries.
         entries: u64,
     },
-    /// Its leader sends no more until it has acknowledged what it was sent.
+    /// The flow-control window is full, so the leader waits for the node's acknowledgments.
     Window {
-        /// How many it lacks.
+        /// The number of entries that the node lacks.
         entries: u64,
     },
-    /// Entries are on their way.
+    /// The node is catching up with the leader.
     Behind {
-        /// How many it lacks.
+        /// The number of entries that the node lacks.
         entries: u64,
-        /// When it will have them if it goes on like this, in microseconds of cluster time.
+        /// The estimated cluster time until the node has caught up.
         left_us: Option<u64>,
     },
-    /// It has the entries, and its state machine is busy with them.
+    /// The node's state machine lags behind its commit index.
     Applying {
-        /// How many it has not applied.
+        /// The number of committed entries not yet applied.
         entries: u64,
     },
 }
 
-/// Which voters a majority is missing of.
+/// The voter set that lacks a majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Half {
-    /// There is one set of voters.
+    /// The only voter set of a configuration that is not joint.
     #[default]
     Whole,
-    /// Voters change: those before the change.
+    /// The outgoing voters of a joint configuration.
     Old,
-    /// Voters change: those after it.
+    /// The incoming voters of a joint configuration.
     New,
 }
 
-/// Why something is as it is.
+/// The diagnosis of a cluster, node, link or log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reason {
     Good {
         verdict: Verdict,
-        /// Voters that could not acknowledge any, and why.
+        /// The problems of individual nodes, which do not block writes.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// This cluster works, but some endpoints belong to another one, or it is too small for them.
-    EndpointsDisagree { verdict: Verdict },
-    /// A node is up and lacks nothing.
-    InStep { node: NodeId },
-    /// An entry is committed.
-    Committed { index: Index },
-    /// An entry is in no log.
+    /// The cluster works, but some configured endpoints are not members and may form another
+    /// cluster.
+    EndpointsDisagree {
+        verdict: Verdict,
+    },
+    /// The node is up and has all entries.
+    InStep {
+        node: NodeId,
+    },
+    Committed {
+        index: Index,
+    },
+    /// The requested index is beyond the end of the leader's log.
     NotWritten {
         index: Index,
-        /// The last that there is.
+        /// The leader's last log index.
         last: Index,
     },
-    /// There is no such node.
-    NoSuchNode { node: NodeId },
-    /// The cluster's clock stands still.
+    NoSuchNode {
+        node: NodeId,
+    },
+    /// The cluster's clock is stopped.
     ClockStopped,
     /// No node has reported to this console for a while, or ever.
     ViewLost {
-        /// Why nodes cannot be reached, where that is the same for all.
+        /// The connection error, if it is the same for all nodes.
         why: Option<String>,
     },
-    /// A node works, and only this console does not hear it.
-    OnlyHere { node: NodeId, why: Option<String> },
-    /// The reports do not show whether entries wait, and none is being committed.
+    /// The node is healthy, but this console cannot reach it.
+    OnlyHere {
+        node: NodeId,
+        why: Option<String>,
+    },
+    /// No entry is being committed, and the reports do not show whether any are pending.
     NotMeasured,
     /// An alarm makes the cluster refuse writes.
-    Refuses { node: NodeId, kind: AlarmKind, text: String, database: Option<DatabaseSize> },
-    /// The nodes that report have no leader, and do not say who the voters are.
-    Alone { nodes: Vec<NodeId> },
-    /// A majority does not run.
+    Refuses {
+        node: NodeId,
+        kind: AlarmKind,
+        text: String,
+        database: Option<DatabaseSize>,
+    },
+    /// The reachable nodes have no leader and do not report the voter list.
+    Alone {
+        nodes: Vec<NodeId>,
+    },
+    /// Fewer than a majority of the voters are running.
     TooFewRun {
         half: Half,
         run: usize,
         of: usize,
-        /// How many make a majority.
+        /// The quorum size.
         needed: usize,
-        /// Those that do not run, and why.
+        /// The voters that are not running, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// No node has a way to a majority, in both directions.
+    /// No node has two-way connections to a majority.
     Apart {
-        /// How many make a majority.
+        /// The quorum size.
         needed: usize,
-        /// The faults that cut links.
+        /// The descriptions of the active injected faults.
         faults: Vec<String>,
-        /// The sides of a partition that no fault explains.
+        /// The sides of the network partition, if no fault is injected.
         groups: Vec<Vec<NodeId>>,
-        /// Those that do not run, and why.
+        /// The voters that are not running, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// A leader reaches too few nodes; it cannot commit.
+    /// The leader reaches too few voters to commit.
     LeaderCutOff {
         leader: NodeId,
         term: Option<Term>,
         half: Half,
-        /// How many voters it reaches, itself included.
+        /// The number of voters that the leader reaches, including itself.
         reaches: usize,
-        /// How many make a majority.
+        /// The quorum size.
         needed: usize,
-        /// Those that it does not reach, and why.
+        /// The voters that the leader cannot reach, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// A node asks for votes.
+    /// An election is in progress.
     Electing {
         candidate: NodeId,
-        /// It only asks whether it could win.
+        /// Whether the candidate is in the pre-vote phase.
         pre_vote: bool,
-        /// How many said yes, itself included.
+        /// The number of votes granted, including the candidate's own.
         votes: usize,
-        /// How many make a majority.
+        /// The quorum size.
         needed: usize,
         /// Voters that have not answered.
         silent: Vec<NodeId>,
     },
-    /// So many voters refuse a node that it cannot win.
+    /// A candidate cannot win because too many voters have refused it.
     VotesRefused {
         candidate: NodeId,
-        /// It only asks whether it could win.
+        /// Whether the candidate is in the pre-vote phase.
         pre_vote: bool,
-        /// Who refuses, and why.
+        /// The refusing voters, each with its reason.
         by: Vec<(NodeId, VoteRefusal)>,
     },
-    /// Nodes stand against each other again and again, and none gets a majority.
+    /// Elections fail repeatedly because the candidates split the vote.
     SplitVotes {
         /// How many elections had no winner.
         elections: u32,
     },
-    /// Messages between voters are lost or late, so that no election comes to an end.
+    /// Elections fail because messages between voters are lost or late.
     VotesLate {
-        /// Whose links have faults.
+        /// The nodes with faulty links.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// Whoever has the newest log refuses the others, and cannot lead itself (§5.4.1).
+    /// The node with the newest log cannot lead, and refuses to vote for the others (§5.4.1).
     NewestAway {
         newest: NodeId,
-        /// Its last entry.
+        /// The last index of the newest log.
         last: Index,
-        /// Those that could lead otherwise, and lack it.
+        /// The nodes that could lead if their logs were up to date.
         lack: Vec<NodeId>,
-        /// Why it cannot lead.
+        /// The problems that keep the node with the newest log from leading.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// Too few voters can take part in an election, or none may stand.
+    /// Too few voters can vote, or none is eligible as a candidate.
     NobodyCanWin {
-        /// Those that cannot take part, and why.
+        /// The voters that cannot participate, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// Leaders are elected and do not stay.
+    /// Several leaders in a row have stepped down soon after their election.
     LeadersStepDown {
-        /// The last.
+        /// The most recent leader that stepped down.
         leader: NodeId,
         term: Term,
         why: StepDownReason,
-        /// How many terms ended like that.
+        /// The number of consecutive leaders that stepped down.
         times: usize,
-        /// Whose links or disks have faults.
+        /// The nodes with faulty links or disks.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// No node leads, and votes must be on disks that are slower than elections.
+    /// There is no leader, because persisting a vote takes longer than the election timeout.
     VotesWait {
-        /// Whose disks are slow.
+        /// The nodes with slow disks.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// No node leads, and none asks for votes yet.
+    /// There is no leader, and no election has started yet.
     NoLeader {
         /// Voters that did not report.
         unheard: Vec<NodeId>,
     },
-    /// All voters respond, an election is overdue, and no rule explains that.
+    /// All voters respond and an election is overdue, but the cause is unknown.
     NoLeaderUnexplained,
-    /// An entry lacks copies.
+    /// An entry is not yet stored on a majority.
     NotReplicated {
         half: Half,
-        /// The first entry that waits.
+        /// The index of the uncommitted entry.
         index: Index,
-        /// How many copies count.
+        /// The number of voters that have stored the entry.
         have: usize,
-        /// How many are needed.
+        /// The quorum size.
         needed: usize,
-        /// Who has none yet, and why.
+        /// The voters that lack the entry, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// An entry of an earlier term counts only together with one of this term (§5.4.2).
+    /// An entry from an earlier term commits only together with one from the current term (§5.4.2).
     EarlierTerm {
         index: Index,
         term: Term,
         /// The first entry of the leader's own term.
         own: Index,
-        /// How many copies of that count.
+        /// The number of voters that have stored the first entry of the current term.
         have: usize,
-        /// How many are needed.
+        /// The quorum size.
         needed: usize,
-        /// Who has none yet, and why.
+        /// The voters that lack the entry, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// An entry has enough copies, and the leader is about to say so.
-    Committing { index: Index },
-    /// An entry that a node had was never committed: another leader's stands in its place, or will.
+    /// An entry is stored on a majority, and the leader is about to commit it.
+    Committing {
+        index: Index,
+    },
+    /// An uncommitted entry was overwritten by a later leader, or will be.
     Replaced {
         index: Index,
-        /// Who had it, or still has it.
+        /// The node that held or still holds the old entry.
         node: NodeId,
-        /// The leader whose entries replace it.
+        /// The leader that overwrites the entry.
         by: Option<NodeId>,
-        /// The term that it led.
+        /// The term of the leader that overwrites the entry.
         term: Term,
-        /// It is gone already.
+        /// Whether the entry has already been overwritten.
         is_gone: bool,
     },
-    /// A node does not know yet that another one leads a newer term.
+    /// A stale leader does not yet know about the leader of a newer term.
     Deposed {
         node: NodeId,
         term: Term,
-        /// Who leads now.
+        /// The current leader.
         leader: NodeId,
         newer: Term,
-        /// The first of its entries that will be replaced.
+        /// The first index in the stale leader's log that will be overwritten.
         from: Option<Index>,
     },
     /// More than one node calls itself leader.
     TwoLeaders {
-        /// The one that counts.
+        /// The leader of the newest term.
         leader: NodeId,
         term: Term,
-        /// The others with their terms, and when each steps down at the latest: in microseconds of cluster time.
+        /// Each stale leader, its term, and the maximum cluster time until it steps down, in
+        /// microseconds.
         stale: Vec<(NodeId, Term, u64)>,
     },
     /// Reads wait for the first commit of a new leader (§8).
-    ReadsNeedCommit { leader: NodeId, term: Term },
-    /// No read waits for anything but its round.
+    ReadsNeedCommit {
+        leader: NodeId,
+        term: Term,
+    },
+    /// Reads are served normally.
     ReadsFlow {
-        /// How many are under way.
+        /// The number of reads in progress.
         waiting: usize,
     },
-    /// The leader refuses commands, as too many wait.
+    /// The leader refuses commands because its backlog is too large.
     Busy {
         leader: NodeId,
-        /// Bytes that are not committed.
+        /// The total size of the uncommitted entries.
         bytes: u64,
-        /// Who holds them back, and why.
+        /// The nodes that cause the backlog, each with its problem.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// Commands wait while leadership moves.
-    HandsOver { leader: NodeId, to: NodeId },
-    /// Commands are taken; a change of the members has to wait for the one under way.
-    MembersChange { index: Index },
-    /// Commands are taken.
+    /// Commands wait for a leadership transfer to finish.
+    HandsOver {
+        leader: NodeId,
+        to: NodeId,
+    },
+    /// Commands are accepted, but further membership changes must wait for the current one.
+    MembersChange {
+        index: Index,
+    },
+    /// Commands are accepted.
     NothingRefused,
-    /// Leadership has moved more than once lately.
+    /// The leader has changed more than once recently.
     LeadersChange {
-        /// How often.
+        /// The number of leader changes.
         times: usize,
-        /// Since so long, in microseconds of cluster time.
+        /// The cluster time over which the leader changes occurred.
         within_us: u64,
-        /// Why leaders mostly stopped leading, where that is known.
+        /// The reason for the most recent step-down, if known.
         why: Option<StepDownReason>,
-        /// Whose links or disks have faults.
+        /// The nodes with faulty links or disks.
         missing: Vec<(NodeId, Hold)>,
     },
-    /// Leadership has not moved often lately.
+    /// The leadership is stable.
     LeaderStays {
         leader: NodeId,
-        /// It already led when the session began, and nobody says since when.
+        /// Whether `for_us` is only a lower bound, because the election preceded the session.
         at_least: bool,
-        /// How many changes of leader a process has counted, and within how many microseconds since its start.
+        /// The number of leader changes counted by a process, and its uptime in microseconds.
         counted: Option<(u64, u64)>,
-        /// So long, in microseconds of cluster time.
+        /// The cluster time since the leader was elected.
         for_us: u64,
     },
-    /// How many nodes may fail.
+    /// The cluster tolerates `spare` more node failures.
     MayFail {
         spare: usize,
-        /// Nodes of which the next one that fails stops the writes; empty while any may fail.
+        /// The nodes whose failure would stop writes. Empty if any single failure is tolerated.
         critical: Vec<NodeId>,
     },
-    /// Writes did not go through for a while.
-    Interrupted { outage: OutageParts, why: Box<Self> },
+    /// The session observed a write outage.
+    Interrupted {
+        outage: OutageParts,
+        why: Box<Self>,
+    },
     /// The journals show an outage that ended before this session began.
     InterruptedEarlier {
         at_least_us: u64,
         ended_ago_us: u64,
         old_leader: NodeId,
-        /// Why the old leader stepped down, if its journal says.
+        /// Why the old leader stepped down, if its journal records that.
         cause: Option<StepDownReason>,
         new_leader: NodeId,
         term: Term,
     },
-    /// Writes went through for as long as this session looks.
+    /// The session has observed no outage.
     NeverInterrupted {
         /// Whether journals cover the time before this session.
         has_journals: bool,
-        /// So long, in microseconds of cluster time.
+        /// The cluster time for which the session has observed the cluster.
         for_us: u64,
     },
-    /// A link works.
+    /// The link delivers messages.
     LinkOpen {
         from: NodeId,
         to: NodeId,
-        /// Of its probes, in microseconds.
+        /// The round-trip time measured by probes.
         round_trip_us: Option<u64>,
     },
-    /// Nothing is being sent on a link, or nobody counts what arrives.
-    LinkUnknown { from: NodeId, to: NodeId },
-    /// An entry is known to wait, and not who lacks it: its leader does not report.
+    /// The link's state is unknown, because it is idle or has no byte counters.
+    LinkUnknown {
+        from: NodeId,
+        to: NodeId,
+    },
+    /// Writes are delayed, but the cause is unknown because the leader does not report to the
+    /// console.
     LeaderUnheard {
-        /// Who leads, by its followers.
+        /// The leader according to its followers.
         leader: Option<NodeId>,
     },
-    /// A node is not up, or behind.
-    NodeBehind { missing: Vec<(NodeId, Hold)> },
+    /// One or more nodes are down, lagging or otherwise unhealthy.
+    NodeBehind {
+        missing: Vec<(NodeId, Hold)>,
+    },
 }
 
 impl Hold {
-    /// Its name for programs; it never changes.
+    /// Returns the stable name used in JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -458,12 +492,12 @@ impl Hold {
         }
     }
 
-    /// Progress of a snapshot.
+    /// Creates the problem for a snapshot transfer from its sent and total bytes.
     pub(super) fn snapshot((sent, all): (u64, u64)) -> Self {
         Self::Snapshot { percent: percent(sent, all) }
     }
 
-    /// The longest time among holds of one kind.
+    /// Returns the duration associated with this problem, or 0 if there is none.
     pub(super) const fn for_us(&self) -> u64 {
         match self {
             Self::Silent { for_us }
@@ -476,7 +510,7 @@ impl Hold {
 }
 
 impl Reason {
-    /// Its name for programs; it never changes.
+    /// Returns the stable name used in JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -528,7 +562,7 @@ impl Reason {
         }
     }
 
-    /// Whether nothing is wrong.
+    /// Whether the diagnosis describes a healthy state.
     #[must_use]
     pub const fn is_good(&self) -> bool {
         matches!(
@@ -544,7 +578,7 @@ impl Reason {
         )
     }
 
-    /// Whether an election may end it at any moment.
+    /// Whether the condition is likely to end by itself, as an election in progress does.
     #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(
@@ -559,7 +593,7 @@ impl Reason {
         )
     }
 
-    /// The nodes that are missing where they are needed, and why.
+    /// Returns the nodes named in the diagnosis, each with its problem.
     #[must_use]
     pub fn missing(&self) -> &[(NodeId, Hold)] {
         match self {

@@ -1,11 +1,7 @@
-//! Whether forecasts came true.
+//! Compares forecasts with the observed outcomes.
 //!
-//! The hub says which operation begins, and what it sees then. A forecast is judged as soon as it shows, and after a while in any
-//! case; if something else happens before, nobody can say.
-//!
-//! Kept true: pure; bounded; one forecast is open at a time; a cluster that is not as the operation should have left it decides
-//! nothing.
-//! Not here: the forecasts (`forecast.rs`).
+//! Only one forecast is pending at a time. It is evaluated when the outcome is visible, or after a
+//! timeout. The result is inconclusive if another change to the cluster interferes.
 
 use std::sync::Arc;
 
@@ -19,13 +15,14 @@ use crate::model::{
 };
 use crate::raft::{EventKind, NodeId, Term};
 
-/// Forecasts that are kept.
+/// The maximum number of past forecasts kept.
 const KEPT_MAX: usize = 32;
 
-/// After so many election timeouts a leader that was to stay has stayed, and writes that were to stop have stopped.
+/// The number of election timeouts to wait before concluding that a leader stayed or writes
+/// stopped.
 const SHOWS_AFTER: u64 = 4;
 
-/// Whether a forecast was right, by what was seen.
+/// Compares a forecast with the observed outcome.
 #[must_use]
 pub fn judge(forecast: &Forecast, seen: ObservedOutcome) -> Judgement {
     let is_foreseen = seen.leader.is_none_or(|(leader, _)| forecast.can_lead.contains(&leader));
@@ -48,21 +45,21 @@ pub fn judge(forecast: &Forecast, seen: ObservedOutcome) -> Judgement {
     }
 }
 
-/// A forecast that is being watched.
+/// A forecast whose outcome is not yet known.
 #[derive(Debug)]
 struct Watched {
     operation: OperationId,
     forecast: Forecast,
     began_us: u64,
-    /// The cluster as the operation is to leave it.
+    /// The expected cluster state after the operation.
     left: ClusterView,
-    /// When something was committed in a newer term.
+    /// The term and time of the first commit in a newer term.
     committed: Option<(Term, u64)>,
-    /// When something was committed last, in any term.
+    /// The time of the most recent commit in any term.
     latest_us: u64,
 }
 
-/// Keeps the forecasts of a session, and the score.
+/// Tracks a session's forecasts and their accuracy.
 #[derive(Debug, Default)]
 pub struct Scorekeeper {
     forecast_log: Arc<ForecastLog>,
@@ -70,8 +67,8 @@ pub struct Scorekeeper {
     made: u64,
 }
 
-/// Whether this is what the operation should have left: who runs, who votes, and which links between them are cut. Somebody
-/// else may have done more.
+/// Whether the running nodes, voters and cut links match the projection. A mismatch means that
+/// something else has changed the cluster.
 fn is_as_left(now: &ClusterView, left: &ClusterView) -> bool {
     let runs = |node: NodeId| left.node(node).is_none_or(|node| !Evidence::of(left).presence(node).is_gone());
     let is_as_left = |node: &NodeView| match Evidence::of(now).presence(node) {
@@ -85,7 +82,7 @@ fn is_as_left(now: &ClusterView, left: &ClusterView) -> bool {
 }
 
 impl Scorekeeper {
-    /// An operation begins now; gives what is expected of it.
+    /// Creates and records the forecast for an operation that is starting.
     pub fn begins(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
         let forecast = forecast(view, operation)?;
         let then = project(view, &forecast.operation)?;
@@ -105,14 +102,14 @@ impl Scorekeeper {
         Some(past)
     }
 
-    /// An operation was refused: nothing was forecast of it.
+    /// Discards the forecast for an operation that was refused.
     pub fn refused(&mut self, id: OperationId) {
         if self.open.take_if(|open| open.operation == id).is_some() {
             Arc::make_mut(&mut self.forecast_log).forecasts.pop();
         }
     }
 
-    /// Takes in what happened.
+    /// Records commit times for the pending forecast.
     pub fn event(&mut self, event: &ClusterEvent) {
         let (Some(open), ClusterEventKind::Node { event: what, .. }) = (&mut self.open, &event.what) else { return };
         if matches!(what.kind, EventKind::Committed { .. }) {
@@ -124,7 +121,8 @@ impl Scorekeeper {
         }
     }
 
-    /// Takes in a view, and tells it what was forecast; gives the forecast that is decided by it.
+    /// Attaches the forecast log to a view. Returns the pending forecast if the view decides its
+    /// outcome.
     pub fn see(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
         let judgement = self.open.as_ref().and_then(|open| open.look(view));
         let decided = judgement.and_then(|judgement| self.close(judgement));
@@ -152,20 +150,21 @@ impl Scorekeeper {
 }
 
 impl Watched {
-    /// What this view decides, if it does.
+    /// Evaluates the forecast against a view. Returns `None` if it is too early to decide.
     fn look(&self, view: &ClusterView) -> Option<Judgement> {
         let seen = Evidence::of(view);
         let passed_us = view.now_us.saturating_sub(self.began_us);
         let leader = seen.leader().filter(|leader| seen.is_followed_by_majority(leader));
         let leader = leader.and_then(|leader| Some((leader.id, leader.term?)));
-        // What was committed before does not count where writes wait now.
+        // Ignore earlier commits if writes are blocked now.
         let waits = matches!(verdict(view), Verdict::Stalled { .. } | Verdict::Slow { .. })
             && view.now_us.saturating_sub(self.latest_us) > seen.patience_us;
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
         let shown_us = SHOWS_AFTER * seen.patience_us;
         let is_over = match self.forecast.writes {
             ExpectedWrites::Wait { most_us, .. } => {
-                // A view may be older than the event.
+                // The view may be older than the commit event, so wait until both show the new
+                // leader.
                 let is_led = self.committed.is_some() && commits && leader != self.forecast.leader;
                 is_led || passed_us > 2 * most_us + shown_us
             }
@@ -177,7 +176,7 @@ impl Watched {
         if matches!(verdict(view), Verdict::Unknown { .. }) {
             return Some(Judgement::Undecided(Undecided::Unseen));
         }
-        // Nobody wrote, so nobody knows whether writes would have stopped.
+        // Without any writes, a predicted stall cannot be verified.
         let is_idle = matches!(verdict(view), Verdict::Idle) && leader.is_some() && leader == self.forecast.leader;
         if self.forecast.writes == ExpectedWrites::Stop && is_idle {
             return Some(Judgement::Undecided(Undecided::Unseen));
@@ -191,7 +190,7 @@ impl Watched {
     }
 }
 
-/// Whether this leader has committed an entry of its term.
+/// Whether `node` is the given leader and has committed an entry in its term.
 fn has_committed(node: &NodeView, leader: Option<(NodeId, Term)>) -> bool {
     leader.is_some_and(|(id, term)| {
         node.id == id && node.commit.and_then(|commit| node.term_at(commit)).is_none_or(|committed| committed == term)

@@ -1,4 +1,5 @@
-//! How long a one-shot command must watch a polled cluster. Its first readings often cannot distinguish an outage from a pause.
+//! Decides how long a one-shot command must watch a polled cluster, because the first samples often
+//! cannot distinguish an outage from a brief pause.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ const PEER_REPORT: Duration = Duration::from_secs(15);
 /// The time within which a member that is behind either advances or is reported as stuck.
 const PROGRESS: Duration = Duration::from_secs(7);
 
-/// Like [`time_to_diagnose`], but without waiting for an election to end.
+/// Returns how long to wait for a reliable member count. This never waits for an election to end.
 #[must_use]
 pub fn time_to_count_members(view: &ClusterView) -> Duration {
     if verdict(view).is_good() { time_to_diagnose(view) } else { Duration::ZERO }

@@ -1,7 +1,6 @@
-//! What needs somebody before it becomes a failure: certificates, slow or full disks, databases, clocks, versions.
+//! Warns about certificates, disks, databases, clocks and versions before they cause a failure.
 //!
-//! Kept true: a figure is what a node reported; one that is not known is never beyond a limit.
-//! Not here: who is told, and with which limits (`cli/headless/check.rs`).
+//! A metric that a node does not report never triggers a warning.
 
 use super::evidence::Evidence;
 use crate::model::narrate::safe;
@@ -9,17 +8,17 @@ use crate::model::{ClusterView, DatabaseSize, DiskSpace, NodeView, SourceStatus}
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, duration, percent, size};
 
-/// From when on a figure is worth a warning.
+/// The thresholds for maintenance warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpkeepLimits {
-    /// Fewest days for which all certificates are still valid. `None` follows the node's own
-    /// alarm, which scales with the lifetime of the certificate.
+    /// The minimum remaining validity of a certificate, in days. With `None`, the node's own alarm
+    /// decides, whose threshold scales with the certificate's lifetime.
     pub certificate_days: Option<i64>,
-    /// Longest p99 of writes to a disk with their sync, in microseconds.
+    /// The maximum p99 latency of a synced disk write.
     pub sync_us: u64,
-    /// Least free space on a node's disk.
+    /// The minimum free space on a node's disk.
     pub free_bytes: u64,
-    /// How far a node's clock may be from those of the others, in microseconds.
+    /// The maximum offset between a node's clock and its peers' clocks.
     pub clock_us: u64,
 }
 
@@ -29,25 +28,25 @@ impl Default for UpkeepLimits {
     }
 }
 
-/// The figures of one node.
+/// The maintenance metrics of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upkeep {
     pub node: NodeId,
-    /// Days until the first of its certificates ends.
+    /// The days until the first of the node's certificates expires.
     pub certificate_days: Option<i64>,
     /// Whether the node reports that a certificate is due for renewal.
     pub is_renewal_due: bool,
-    /// The p99 of its syncs, in microseconds.
+    /// The p99 latency of the node's disk syncs.
     pub sync_us: Option<u64>,
     pub disk: Option<DiskSpace>,
     pub database: Option<DatabaseSize>,
-    /// How far its clock is ahead of the others, at least, in microseconds: the median of what they measured.
+    /// How far the node's clock is ahead: the median of its peers' measurements, less their error.
     pub clock_us: Option<i64>,
-    /// The program's version.
+    /// The software version that the node runs.
     pub version: Option<String>,
 }
 
-/// The figures of all nodes that report.
+/// Returns the maintenance metrics of all reporting nodes.
 #[must_use]
 pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
     let seen = Evidence::of(view);
@@ -79,7 +78,7 @@ pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
 }
 
 impl Upkeep {
-    /// What of this is beyond the limits; sentences.
+    /// Returns a warning for each metric that violates its limit.
     #[must_use]
     pub fn beyond(&self, limits: &UpkeepLimits) -> Vec<String> {
         let node = self.node;
@@ -108,11 +107,12 @@ impl Upkeep {
 /// A database is nearly full above this percentage of its quota.
 const FULL_PERCENT: u64 = 80;
 
-/// It also is if it will reach the quota within this time, by its growth over at least [`GROWTH_WINDOW_US`].
+/// A database is nearly full if it will reach its quota within this time. The growth rate must be
+/// measured over at least [`GROWTH_WINDOW_US`].
 const FULL_WITHIN_US: u64 = 3_600_000_000;
 const GROWTH_WINDOW_US: u64 = 60_000_000;
 
-/// Unused space is of no concern below this percentage of the quota.
+/// Fragmentation is ignored while a database is smaller than this percentage of its quota.
 const FRAGMENTED_FROM_PERCENT: u64 = 25;
 
 pub(super) fn is_nearly_full(database: &DatabaseSize) -> bool {
@@ -127,11 +127,11 @@ pub(super) fn is_fragmented(database: &DatabaseSize) -> bool {
         && database.in_use_bytes.is_some_and(|in_use| in_use < database.bytes / 2)
 }
 
-/// The rest of a sentence about a database: `is 1.7 GB of a quota of 2.1 GB (80%), 1.1 GB in use, full in 3h at …`.
+/// Describes a database's size, as in `is 1.7 GB of a quota of 2.1 GB (80%), 1.1 GB in use`.
 #[must_use]
 pub fn database_words(database: &DatabaseSize) -> String {
     let quota = database.quota_bytes.map_or_else(
-        // Only a database that reports its used part has a quota.
+        // Only engines that report the bytes in use have a quota.
         || if database.in_use_bytes.is_some() { " (quota unknown)".to_owned() } else { String::new() },
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );
@@ -145,7 +145,7 @@ pub fn database_words(database: &DatabaseSize) -> String {
     format!("is {}{quota}{in_use}{left}", size(database.bytes))
 }
 
-/// An estimate, without more precision than it has.
+/// Formats an estimated duration in whole minutes, hours or days.
 fn time_left(us: u64) -> String {
     match us / 60_000_000 {
         0 => "less than a minute".to_owned(),
@@ -162,7 +162,7 @@ pub fn too_few_voters(view: &ClusterView) -> Option<String> {
     is_fragile.then(|| format!("{}: cannot tolerate a voter failure", super::membership_words(view)))
 }
 
-/// A sentence if polled members run different versions. Streaming nodes raise an alarm about that themselves.
+/// Returns a warning if polled members run different versions. Native nodes raise their own alarm.
 #[must_use]
 pub fn mixed_versions(view: &ClusterView) -> Option<String> {
     let polled = view.nodes.iter().filter(|node| node.is_running() && node.vitals.polling.is_some());
@@ -173,8 +173,8 @@ pub fn mixed_versions(view: &ClusterView) -> Option<String> {
     differ.then(|| format!("the members run different versions: {}", each.collect::<Vec<_>>().join(", ")))
 }
 
-/// The calls that give no data on members that answer others, with the members on which they fail alike,
-/// followed by the engine's warnings.
+/// Describes the API calls that fail on otherwise responsive members, followed by the engine's
+/// warnings. Members with the same failure share a line.
 #[must_use]
 pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     let mut found: Vec<(&SourceStatus, Vec<NodeId>)> = Vec::new();
@@ -194,7 +194,7 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     found.into_iter().map(sentence).chain(super::indirect::note(view)).chain(engine_warnings(view)).collect()
 }
 
-/// What the engine warns of on members that respond, each once.
+/// Returns the engine's distinct warnings about responsive members.
 #[must_use]
 pub fn engine_warnings(view: &ClusterView) -> std::collections::BTreeSet<String> {
     let responding =

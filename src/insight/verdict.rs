@@ -1,20 +1,20 @@
-//! The verdict on a cluster: does it take writes.
+//! Decides whether a cluster accepts writes.
 //!
-//! It is about commits, whoever asks for them, and never about whether this console hears a leader. With E, the longest
-//! election timeout, the first that fits holds:
+//! The verdict depends on the commits of all clients, not on this console's contact with the
+//! leader. The first matching case applies, where E is the longest election timeout.
 //!
-//! | verdict | when |
-//! | --- | --- |
-//! | unknown | no node has reported for a second, or three polls; or the reports cannot tell idle from stalled |
-//! | stalled | no write can be committed until something changes, or an alarm refuses writes; or an entry waits for more than 5 E, or there is no leader for more than 2 E |
-//! | slow | an entry waits for more than E, or there is no leader, or one that has not committed anything yet |
-//! | idle | nothing waits, and no command was applied in the last two seconds |
-//! | ok | otherwise |
+//! Unknown: no node has reported for one second or three polls, or the reports cannot distinguish
+//! idle from stalled. If a majority is known to be stopped, the verdict is stalled instead.
 //!
-//! Where whoever started the nodes knows that a majority does not run, that is stalled and not unknown.
+//! Stalled: no write can commit until something changes, an alarm blocks writes, an entry has
+//! waited for more than 5 E, or there has been no leader for more than 2 E.
 //!
-//! Kept true: exactly one verdict holds of any view.
-//! Not here: why (`explain.rs`).
+//! Slow: an entry has waited for more than E, there is no leader, or the leader has not yet
+//! committed an entry.
+//!
+//! Idle: no entry is pending, and no command was applied in the last two seconds.
+//!
+//! Ok: none of the above applies.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -34,39 +34,40 @@ pub(super) const ENTRY_WAITS: u64 = 5;
 /// How many election timeouts a cluster may be without a leader before writes are called stalled.
 const LEADERLESS: u64 = 2;
 
-/// What has just begun has no age yet, in microseconds.
+/// Durations shorter than this are not displayed.
 const MOMENT_US: u64 = 50_000;
 
-/// Whether a cluster takes writes.
+/// Whether a cluster accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict {
-    /// Nothing is known of now.
+    /// The reports do not show the current write status.
     Unknown {
-        /// Real time since the last report, in microseconds; `None`: there was none.
+        /// The real time since the last report, if there was one.
         for_us: Option<u64>,
     },
-    /// No write is committed.
+    /// Writes cannot be committed.
     Stalled {
-        /// Since so much cluster time, in microseconds, where that is known.
+        /// The duration of the stall in cluster time, if known.
         for_us: Option<u64>,
     },
-    /// Writes take long, or wait for a new leader.
+    /// Writes are delayed or are waiting for a new leader.
     Slow {
-        /// How long the oldest has waited, or there was no leader: cluster time in microseconds.
+        /// The cluster time for which the oldest entry has waited or the cluster has had no leader.
         for_us: u64,
     },
-    /// They would be committed; nobody writes.
+    /// The cluster can commit, but no client is writing.
     Idle,
     Ok {
-        /// Commands applied a second of cluster time, whoever sent them; `None` where the leader does not tell.
+        /// The commands applied per second of cluster time across all clients, if the leader
+        /// reports that.
         per_second: Option<f32>,
-        /// From the proposal to the applied command, in cluster time.
+        /// The cluster time from proposing a command to applying it.
         latency: Latency,
     },
 }
 
 impl Verdict {
-    /// Its word alone, without what it is about.
+    /// Returns the variant without its fields.
     #[must_use]
     pub const fn word(self) -> VerdictWord {
         match self {
@@ -78,13 +79,13 @@ impl Verdict {
         }
     }
 
-    /// Its word, in output for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.word().name()
     }
 
-    /// How long it has been so, in microseconds, where that is known and of interest.
+    /// Returns how long writes have been unhealthy, unless that is unknown or negligible.
     #[must_use]
     pub fn for_us(self) -> Option<u64> {
         let for_us = match self {
@@ -102,7 +103,7 @@ impl Verdict {
     }
 }
 
-/// `ok, 50/s`, `idle`, `stalled for 4.2s`.
+/// Formats the verdict, as in `ok, 50/s`, `idle` or `stalled for 4.2s`.
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
@@ -115,7 +116,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Whether this cluster takes writes.
+/// Decides whether the cluster accepts writes.
 #[must_use]
 pub fn verdict(view: &ClusterView) -> Verdict {
     let seen = Evidence::of(view);
@@ -129,7 +130,8 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || seen.leader_fails_requests() {
         return Verdict::Stalled { for_us: None };
     }
-    // An unknown age counts as zero only towards the bad verdicts: the good ones below need evidence.
+    // Treating unknown ages as zero is safe here, because `Idle` and `Ok` need further evidence
+    // below.
     let waits_us = seen.uncommitted_us().unwrap_or(0);
     let has_leader = seen.witness().is_some();
     let leaderless_us = since_us.unwrap_or(0);
@@ -143,10 +145,10 @@ pub fn verdict(view: &ClusterView) -> Verdict {
         return Verdict::Stalled { for_us: Some(waits_us.max(leaderless_us)) };
     }
     if view.is_polled() && !has_leader && since_us.is_none() {
-        // No member says whether it has a leader.
+        // No member reports whether it has a leader.
         return Verdict::Unknown { for_us: None };
     }
-    // Its first entry shows whether it can commit.
+    // A new leader is not known to work until it commits its first entry.
     let is_new = waits_us > 0 && seen.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
     if !has_leader || is_new || leaderless_us > patience_us || waits_us > patience_us {
         return Verdict::Slow { for_us: waits_us.max(leaderless_us) };
@@ -165,27 +167,29 @@ pub fn verdict(view: &ClusterView) -> Verdict {
     }
 }
 
-/// The view as if the clock were running. A pause is not an outage, so the dashboard keeps its diagnosis during one.
+/// Returns the view as if the clock were running, so that the dashboard does not show a stopped
+/// clock as an outage.
 #[must_use]
 pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     if !view.stopped {
         return Cow::Borrowed(view);
     }
     let mut view = ClusterView { stopped: false, ..view.clone() };
-    // Stopped processes do not report, but they do not change either.
+    // Stopped processes cannot change, so their last reports are still current.
     for reach in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.reach.as_mut()) {
         reach.age_us = reach.age_us.and(Some(0));
     }
     Cow::Owned(view)
 }
 
-/// Whether writes only wait for an ordinary election, which needs no help.
+/// Whether writes are merely waiting for a normal election to finish.
 #[must_use]
 pub fn is_electing(view: &ClusterView) -> bool {
     let seen = Evidence::of(view);
     let is_in_time = match verdict(view) {
         Verdict::Slow { .. } => true,
-        // The console knows every fault of its own cluster, so it can tell that an election will succeed.
+        // In a local cluster all faults are known, so the console can predict that the election
+        // succeeds.
         Verdict::Stalled { for_us: Some(us) } => {
             view.session.hosting != Hosting::Attached && us <= ENTRY_WAITS * seen.patience_us
         }
@@ -224,15 +228,15 @@ impl Evidence<'_> {
             && self.leader().is_some_and(|leader| !can_write(leader))
     }
 
-    /// Whether nothing can be committed, by whoever holds the cluster: its clock stands still, or too few nodes run.
+    /// Whether commits are certainly impossible, because the clock is stopped or too few nodes run.
     pub(super) fn is_halted_for_good(&self) -> bool {
         let has_ended = |node| self.view.node(node).is_some_and(|node| self.presence(node).is_gone());
         self.view.stopped
             || !self.view.members.voters().is_empty() && !self.view.members.is_majority(|node| !has_ended(node))
     }
 
-    /// If no node leads and no majority is heard by anybody: the voters that are absent. That list is empty if the voters
-    /// are unknown.
+    /// Returns the absent voters if there is no leader and no reachable majority. The list is empty
+    /// if the voters are unknown.
     pub(super) fn absent_majority(&self) -> Option<Vec<(NodeId, Hold)>> {
         if self.witness().is_some() {
             return None;
@@ -242,7 +246,7 @@ impl Evidence<'_> {
             return is_overdue.then(Vec::new);
         }
         let is_absent = |node: &&NodeView| {
-            // Only these failures suggest that a process is not at work.
+            // Count only the connection failures that suggest a stopped or disabled process.
             let is_lost = match node.failure() {
                 _ if self.is_state_unknown(node) => false,
                 None => is_lost_by_peers(node) && is_overdue,
@@ -259,7 +263,8 @@ impl Evidence<'_> {
         (!self.view.members.is_majority(|voter| absent.iter().all(|(node, _)| *node != voter))).then_some(absent)
     }
 
-    /// Whether the leader, or without one any node, has a way to a majority whose copies count.
+    /// Whether the leader is connected to a usable majority. Without a leader, any node may
+    /// qualify.
     pub(super) fn could_commit(&self) -> bool {
         let members = &self.view.members;
         match self.leader() {
@@ -273,7 +278,7 @@ impl Evidence<'_> {
     }
 }
 
-/// For how long writes have not gone through as usual: as nodes report it, or since this session has seen it.
+/// Returns how long writes have been unhealthy, from node reports or else from the session history.
 #[must_use]
 pub fn waiting_us(view: &ClusterView) -> Option<u64> {
     let word = verdict(view);

@@ -1,7 +1,4 @@
-//! Reasons in words: whole sentences, and short forms that fit beside a verdict.
-//!
-//! Kept true: each reason has one sentence.
-//! Not here: the reasons themselves (`reason.rs`), ages and rates (`util/units.rs`).
+//! Formats diagnoses as full messages and as short forms for the status line.
 
 use std::fmt;
 
@@ -12,10 +9,10 @@ use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, counted, duration, size};
 
-/// More links than this are counted, not named.
+/// The maximum number of links listed by name. Longer lists are replaced by a count.
 const LINKS_NAMED: usize = 4;
 
-/// What is to be said of nodes that are held up in the same way.
+/// Describes a group of nodes that have the same problem.
 fn phrase(held: &[&(NodeId, Hold)]) -> String {
     let names = format_node_ids(&held.iter().map(|(node, _)| *node).collect::<Vec<_>>());
     let is_one = held.len() == 1;
@@ -90,7 +87,8 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
     }
 }
 
-/// The nodes at the ends of these links, if they are three or more and no link between them works.
+/// Returns the endpoints of the blocked links, if three or more nodes are all mutually
+/// disconnected.
 fn all_apart(held: &[&(NodeId, Hold)]) -> Option<Vec<NodeId>> {
     let mut nodes: Vec<_> = held.iter().map(|(to, _)| *to).collect();
     nodes.sort_unstable();
@@ -99,7 +97,7 @@ fn all_apart(held: &[&(NodeId, Hold)]) -> Option<Vec<NodeId>> {
     (nodes.len() > 2 && held.len() == nodes.len() * (nodes.len() - 1) && held.iter().all(is_inside)).then_some(nodes)
 }
 
-/// The phrase for a hold that is observed from outside. `us` is the longest time among the nodes.
+/// Describes an externally observed problem. `us` is its longest duration among the nodes.
 fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
     let verb = |one: &'static str, many: &'static str| if is_one { one } else { many };
     let (does, has) = (verb("does", "do"), verb("has", "have"));
@@ -139,7 +137,7 @@ fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
     }
 }
 
-/// What one link, or several, do under a rule.
+/// Describes the effect of a fault rule on one or several links.
 fn effect(rule: LinkRule, is_one: bool) -> String {
     let s = if is_one { "s" } else { "" };
     match rule {
@@ -155,7 +153,7 @@ fn effect(rule: LinkRule, is_one: bool) -> String {
     }
 }
 
-/// Whether two holds can share one phrase.
+/// Whether two problems can be described by one phrase.
 fn is_alike(one: &Hold, other: &Hold) -> bool {
     match (one, other) {
         (Hold::Unreachable { failure: one, .. }, Hold::Unreachable { failure: other, .. }) => one == other,
@@ -166,7 +164,7 @@ fn is_alike(one: &Hold, other: &Hold) -> bool {
     }
 }
 
-/// What is to be said of several nodes; those that are held up in the same way together.
+/// Describes the problems of several nodes, grouping the nodes that have the same problem.
 pub(super) fn list(missing: &[(NodeId, Hold)]) -> String {
     let mut kinds: Vec<&Hold> = Vec::new();
     for (_, hold) in missing {
@@ -178,12 +176,12 @@ pub(super) fn list(missing: &[(NodeId, Hold)]) -> String {
     kinds.into_iter().map(|kind| phrase(&of(kind))).collect::<Vec<_>>().join(", ")
 }
 
-/// The same behind a sentence that can do without.
+/// Formats node problems as a suffix that starts with a colon, or as an empty string.
 fn more(missing: &[(NodeId, Hold)]) -> String {
     if missing.is_empty() { String::new() } else { format!(": {}", list(missing)) }
 }
 
-/// Which voters are meant, behind a number of them.
+/// Returns the suffix that names one voter set of a joint configuration.
 const fn voters(half: Half) -> &'static str {
     match half {
         Half::Whole => "",
@@ -203,7 +201,7 @@ fn clause(why: VoteRefusal) -> String {
     }
 }
 
-/// Why a leader stopped leading, as a clause.
+/// Describes why a leader stepped down.
 #[must_use]
 pub const fn stepped_down(why: StepDownReason) -> &'static str {
     match why {
@@ -217,13 +215,13 @@ pub const fn stepped_down(why: StepDownReason) -> &'static str {
 }
 
 impl Reason {
-    /// What is to be said of the nodes that are missing; nothing where none is.
+    /// Describes the node problems in this diagnosis. The text is empty if there are none.
     #[must_use]
     pub fn missing_words(&self) -> String {
         list(self.missing())
     }
 
-    /// The same in so few words that it fits beside a verdict in 80 columns.
+    /// Returns a short description that fits beside the write status in 80 columns.
     #[must_use]
     pub fn brief(&self) -> String {
         let nodes = || format_node_ids(&self.missing().iter().map(|(node, _)| *node).collect::<Vec<_>>());
@@ -280,7 +278,7 @@ impl Reason {
         }
     }
 
-    /// Why no node leads.
+    /// Formats the diagnoses about a missing leader.
     fn fmt_leaderless(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Electing { candidate, pre_vote, votes, needed, silent } => {
@@ -314,7 +312,7 @@ impl Reason {
         }
     }
 
-    /// What is with an entry.
+    /// Formats the diagnoses about log entries and stale leaders.
     fn fmt_entry(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Committed { index } => write!(f, "entry {index} is committed"),
@@ -355,7 +353,7 @@ impl Reason {
         }
     }
 
-    /// What is answered to other questions.
+    /// Formats the diagnoses about reads, refusals, elections, outages and links.
     fn fmt_question(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ReadsNeedCommit { leader, term } => {

@@ -1,4 +1,4 @@
-//! What a session sends back: the answer to each operation, and events.
+//! The responses and events that a session sends to its user.
 
 use std::sync::Arc;
 
@@ -10,35 +10,34 @@ use crate::machine::{CommandSet, ReplyValue};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 
-/// What an operation came to.
+/// The result of an operation.
 #[derive(Clone, Debug)]
 pub enum Answer {
-    /// It holds now; a sentence.
+    /// The operation succeeded, with a message for the user.
     Done(String),
-    /// What became of a command or a query.
+    /// The outcome of a client command or query.
     Client {
         outcome: ClientOutcome,
-        /// The node that was asked last, if any was.
+        /// The last node to which the request was sent, if any.
         node: Option<NodeId>,
-        /// Cluster time it took, in microseconds.
+        /// The duration of the request, in cluster time.
         took_us: u64,
     },
-    /// The cluster as it is.
+    /// The current state of the cluster.
     Status(Arc<ClusterView>),
-    /// It cannot be done; what to try instead.
+    /// The operation was refused.
     Refused {
-        /// Its kind, for programs.
         code: RefusalCode,
-        /// Why, and what to try.
+        /// The reason for the refusal and a suggested alternative.
         why: String,
     },
-    /// The condition did not come true in time.
+    /// The awaited condition was not met before the timeout.
     TimedOut { why: String },
 }
 
 impl Answer {
-    /// Whether the operator got what was asked for, of the machine too: a compare-and-swap that found another value, and a
-    /// command that the machine refused, did not do what they were for.
+    /// Whether the operation succeeded, including in the state machine. A failed compare-and-swap
+    /// and a rejected command are failures.
     #[must_use]
     pub fn is_success(&self, commands: &dyn CommandSet) -> bool {
         let was_done = match self {
@@ -50,7 +49,7 @@ impl Answer {
         self.is_good() && was_done
     }
 
-    /// Whether the operator got what was asked for.
+    /// Whether the operation completed, regardless of the state machine's reply.
     #[must_use]
     pub const fn is_good(&self) -> bool {
         match self {
@@ -62,28 +61,27 @@ impl Answer {
         }
     }
 
-    /// Whether nobody knows if the command was applied: it may be, later too.
+    /// Whether the command's outcome is unknown. It may have been applied, or may be applied later.
     #[must_use]
     pub const fn is_uncertain(&self) -> bool {
         matches!(self, Self::Client { outcome: ClientOutcome::Unknown { .. } | ClientOutcome::SessionExpired, .. })
     }
 }
 
-/// What a session hears besides the views.
+/// A notification from a session, delivered separately from the cluster views.
 #[derive(Clone, Debug)]
 pub enum Observation {
     Event(Arc<ClusterEvent>),
-    /// From here on all is about this branch of a simulation.
+    /// The simulation switched branches. All later notifications refer to the new branch.
     Branch {
         name: String,
-        /// Where it is, in microseconds of cluster time.
+        /// The current cluster time of the branch.
         at_us: u64,
     },
-    /// An operation got its answer.
+    /// An operation has completed.
     Answered {
-        /// The number that the operation was sent with.
+        /// The ID from the operation's request.
         id: OperationId,
-        /// What it came to.
         answer: Answer,
     },
 }

@@ -1,10 +1,10 @@
-//! What the console knows about the Raft implementation that it watches. It is data, so that recordings keep it.
+//! Describes the monitored Raft implementation as plain data, so that recordings can store it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::transport::alarm::Cause;
 
-/// Something that an operator can do about a problem, for which an engine may have a command.
+/// A corrective action for which an engine may provide instructions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Repair {
     /// Make another member the leader.
@@ -19,7 +19,7 @@ pub enum Repair {
     Reclaim,
     /// Return unused space of a database to the file system.
     Defragment,
-    /// Keep a member that returns from deposing the leader.
+    /// Enable pre-vote, so that a rejoining member cannot depose the leader.
     EnablePreVote,
     /// Clear an alarm whose cause is gone.
     ClearAlarm,
@@ -37,36 +37,37 @@ pub enum Repair {
     Renew,
     /// Make a learner a voter.
     Promote,
-    /// Fix a problem that the engine's replies show.
+    /// Fix a problem that the engine's API reports.
     Fix(Cause),
     /// Unseal a member that has joined, and may not have received any data yet.
     UnsealLearner,
 }
 
-/// How to carry out a [`Repair`] on one engine.
+/// The instructions for a [`Repair`] on one engine.
 ///
-/// Both texts may contain placeholders for the member concerned: `{node}` for its name in this console, `{name}` and `{id}`
-/// for those that the engine's tools take, and `{address}`; also `{leader_address}`, `{voter_addresses}` for the voters that
-/// respond, and `{new}` for the id of a new member. In the command, each value is quoted for the shell.
+/// Both texts may contain placeholders. `{node}` is the member's name in this console, `{name}` and
+/// `{id}` identify it in the engine's tools, and `{address}` is its address. `{leader_address}` is
+/// the leader's address, `{voter_addresses}` lists the responsive voters, and `{new}` is the ID for
+/// a new member. Values in the command are quoted for the shell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Procedure {
     pub repair: Repair,
-    /// The steps in words.
+    /// The instructions for the operator.
     pub steps: String,
-    /// The command to run, or the first one. The console shows it and never runs it.
+    /// The first command to run. The console displays it and never runs it.
     pub command: Option<String>,
 }
 
 /// A Raft implementation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EngineInfo {
-    /// The name of its server.
+    /// The name of the server program.
     pub name: String,
     pub procedures: Vec<Procedure>,
 }
 
 impl Procedure {
-    /// The steps against a cause that no single command fixes.
+    /// Creates instructions for a problem that no single command fixes.
     #[must_use]
     pub fn fix(cause: Cause, steps: &str) -> Self {
         Self::new(Repair::Fix(cause), steps, None)
@@ -79,7 +80,7 @@ impl Procedure {
 }
 
 impl EngineInfo {
-    /// raft-tui's own nodes. Their commands are operations of the console.
+    /// Describes the native engine, whose repair commands are console operations.
     #[must_use]
     pub fn native() -> Self {
         let procedures = vec![

@@ -6,10 +6,10 @@ use super::own_report::RunState;
 use crate::raft::{Event, Index, MessageKind, NodeId};
 use std::fmt;
 
-/// Something that happened, when and where.
+/// A numbered and timestamped event in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterEvent {
-    /// Counts what happened in this run; a gap means that details were dropped.
+    /// The sequence number of the event. A gap means that events were dropped.
     pub number: u64,
     /// Cluster time in microseconds.
     pub at_us: u64,
@@ -19,82 +19,76 @@ pub struct ClusterEvent {
 /// The kind of an event, with its details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClusterEventKind {
-    /// In a node's protocol.
-    Node {
-        /// The node that reports it.
-        node: NodeId,
-        /// The event of its Raft core.
-        event: Event,
-    },
+    /// A Raft protocol event on one node.
+    Node { node: NodeId, event: Event },
     /// A node's run state changed.
     RunState { node: NodeId, run_state: RunState },
-    /// A node's store says what it repaired.
+    /// A message from a node, such as a report of a storage repair.
     Note {
-        /// The node that reports it.
         node: NodeId,
-        /// A sentence: what was found, and what was done.
+        /// A description of the problem and the action taken.
         note: String,
     },
     /// A client's command was applied.
     Applied {
-        /// The node that tells: the first that applied it, where all of them are in this process.
+        /// The reporting node. In an in-process cluster, this is the first node that applied the
+        /// command.
         node: NodeId,
-        /// Where in the log.
         index: Index,
-        /// Where the command before it is. What lies between is no client's.
+        /// The index of the previous client command. Any entries in between are internal.
         after: Index,
-        /// The command in words.
+        /// The command as display text.
         command: String,
     },
-    /// The operator changed the faults; all that is in force now is in the view.
+    /// The operator injected or healed a fault. The cluster view lists all active faults.
     Faults {
-        /// A sentence: what changed.
+        /// A description of the change.
         what: String,
     },
-    /// Messages did not arrive because of a fault; counted over a while, not one by one.
+    /// An injected fault dropped messages. Drops are aggregated over an interval.
     Dropped {
         from: NodeId,
         to: NodeId,
-        /// Kind of the messages.
         kind: MessageKind,
-        /// Number of messages since the last such event.
+        /// The number of messages dropped since the previous `Dropped` event.
         count: u64,
     },
-    /// The clock was stopped, resumed or paced.
+    /// The cluster's clock was stopped or resumed, or its speed changed.
     Clock {
-        /// A sentence: what changed.
+        /// A description of the change.
         what: String,
     },
-    /// Writes go through again that did not for a while. A session tells it, no node does.
+    /// A write outage has ended. The session generates this event, not a node.
     Outage(OutageParts),
-    /// What was forecast of an operation has come true, or has not.
+    /// A forecast was compared with the operation's outcome.
     Forecast {
-        /// A sentence: the operation, what came of it, and what was expected.
+        /// A description of the operation, its outcome and the forecast.
         what: String,
-        /// `None`: that cannot be said.
+        /// Whether the forecast was correct, or `None` if the result is inconclusive.
         was_right: Option<bool>,
     },
     /// A change that the console saw between two polls of a member.
     Polled {
         node: NodeId,
-        /// The rest of a sentence that starts with the member's name.
+        /// A description of the change, displayed after the member's name.
         change: String,
     },
 }
 
-/// How long writes did not go through, and its parts, in microseconds of cluster time.
+/// The duration of a write outage and of its phases, in cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutageParts {
     pub for_us: u64,
-    /// Until a node noticed that the leader was gone; `None`, as all parts, where there was no election.
+    /// The time until a node noticed the leader's failure. All phases are `None` without an
+    /// election.
     pub detect_us: Option<u64>,
-    /// Until another was elected.
+    /// The time from noticing the failure until a new leader was elected.
     pub elect_us: Option<u64>,
-    /// Until that one committed.
+    /// The time from the election until the new leader's first commit.
     pub commit_us: Option<u64>,
 }
 
-/// `1.83s = detect 1.41 + elect 0.21 + first commit 0.21`
+/// Formats the outage, as in `1.83s = detect 1.41 + elect 0.21 + first commit 0.21`.
 impl fmt::Display for OutageParts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rounded = |us: u64| (us + 5_000) / 10_000;
@@ -105,7 +99,7 @@ impl fmt::Display for OutageParts {
             return Ok(());
         };
         let (detect, elect) = (rounded(detect_us), rounded(elect_us));
-        // The parts make the whole, as they are written too.
+        // Derive the last phase by subtraction, so that the rounded phases add up to the total.
         let commit = all.saturating_sub(detect + elect);
         write!(f, " = detect {} + elect {} + first commit {}", seconds(detect), seconds(elect), seconds(commit))
     }

@@ -1,6 +1,7 @@
-//! The values that pass between a session and one member, for any engine: requests, replies and the state of the connection.
+//! The engine-independent values that a session exchanges with one member.
 //!
-//! The control protocol serializes some of them as they are, so `tests/golden/wire` pins their layout.
+//! The control protocol serializes some of these types directly, so `tests/golden/wire` pins their
+//! layout.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,69 +15,70 @@ use super::refusal::RefusalCode;
 use crate::node::ClientOutcome;
 use crate::raft::{Digest, Epoch, NodeId, Role, SnapshotMeta, Term};
 
-/// Whether the console reaches a node.
+/// The state of the console's connection to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionState {
-    /// The first attempt is under way.
+    /// The first connection attempt is in progress.
     Connecting,
     Live,
-    /// The last attempt failed; the next is under way or soon will be.
+    /// The last connection attempt failed, and the console will retry.
     Lost {
-        /// What went wrong last; safe to show.
+        /// The sanitized error message.
         why: String,
-        /// `None`: the node is there, but still starting.
+        /// The kind of failure, or `None` if the node is still starting.
         failure: Option<ConnectFailure>,
         since: Instant,
-        /// The node answered, and will not let this console in however often it asks.
+        /// Whether the node rejected this console, so that retrying will not help.
         refused: bool,
     },
 }
 
 impl ConnectionState {
-    /// Why the last attempt failed, if it did.
+    /// Returns the error of the last connection attempt, if it failed.
     #[must_use]
     pub const fn failure(&self) -> Option<ConnectFailure> {
         if let Self::Lost { failure, .. } = self { *failure } else { None }
     }
 
-    /// Whether the last attempt failed for another reason than that the node is still starting.
+    /// Whether the last connection attempt failed. A node that is still starting does not count.
     #[must_use]
     pub const fn finds_nobody(&self) -> bool {
         self.failure().is_some()
     }
 }
 
-/// A member as a node knows it.
+/// The ID and addresses of a member, as reported by a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub id: NodeId,
-    /// Where it listens to other nodes.
+    /// The address on which the member accepts Raft connections.
     pub peer_address: String,
-    /// Where it listens to consoles, once that was heard; a wildcard is replaced by where it was heard from.
+    /// The member's control address, if known. A wildcard host is replaced by the member's source
+    /// IP.
     pub control_address: Option<String>,
 }
 
-/// How much a console wants to hear.
+/// The level of detail that a console subscribes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FollowDetail {
-    /// States at most so often, nothing that happens.
+    /// Periodic state reports without events.
     States {
-        /// Real time between two, in milliseconds.
+        /// The minimum real time between two state reports.
         every_ms: u32,
     },
-    /// States, and what happens, but no client's commands: every node applies them all, one need tell.
+    /// State reports and events, except applied commands, which only one node needs to send.
     Events {
-        /// Real time between two states, in milliseconds.
+        /// The minimum real time between two state reports.
         every_ms: u32,
     },
-    /// States, what happens, and each command that is applied.
+    /// State reports and all events, including every applied command.
     Everything {
-        /// Real time between two states, in milliseconds.
+        /// The minimum real time between two state reports.
         every_ms: u32,
     },
 }
 
-/// The facts about a node on which people decide.
+/// The node state that the operator saw when requesting an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Precondition {
     pub epoch: Epoch,
@@ -85,8 +87,8 @@ pub struct Precondition {
 }
 
 impl Precondition {
-    /// Whether what was decided on these facts may be done now: in the same incarnation, and the node leads as it did.
-    /// A follower is one in any term.
+    /// Whether the precondition is still met: the node has not restarted, and its leadership is
+    /// unchanged. The term matters only for a leader.
     #[must_use]
     pub fn holds(self, now: Self) -> bool {
         let led = |standing: Self| (standing.role == Role::Leader).then_some(standing.term);
@@ -94,55 +96,56 @@ impl Precondition {
     }
 }
 
-/// A fault, a lease of the session that put it there: it ends with its time, or soon after the session falls silent.
+/// An injected fault, held as a lease. It expires after its TTL or soon after its session
+/// disconnects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Chosen by the session; a fault of the same number is replaced.
+    /// The fault's ID, chosen by the session. A fault replaces an earlier one with the same ID.
     pub number: u64,
-    /// In the grammar's words.
+    /// The command that injected the fault.
     pub text: String,
-    /// What links do. Rules of links that do not touch the node are kept but have no effect on it.
+    /// The network fault rules. A node ignores rules for links between other nodes.
     pub links: Vec<(Links, LinkRule)>,
-    /// Each group of disk writes takes so much longer, in microseconds of cluster time; the greatest number: it does not end.
+    /// The delay added to each batch of disk writes, in cluster time. `u64::MAX` blocks all writes.
     pub disk_delay_us: Option<u64>,
-    /// The disk has no space left.
+    /// Whether to simulate a full disk.
     pub disk_full: bool,
-    /// The clock of the node runs so fast.
+    /// The speed of the node's clock, if it is skewed.
     pub clock_rate: Option<ClockRate>,
-    /// Ends after so long, in milliseconds of real time.
+    /// The real time until the fault expires.
     pub ttl_ms: u64,
 }
 
-/// A fault in force on a node.
+/// An active fault, as reported by a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultView {
-    /// Whose, as `name` or, unproved, `~name`.
+    /// The user who injected the fault. An unauthenticated name is prefixed with `~`.
     pub by: String,
     pub session: u128,
     pub number: u64,
-    /// In the grammar's words.
+    /// The command that injected the fault.
     pub text: String,
     /// See [`Fault::disk_delay_us`].
     pub disk_delay_us: Option<u64>,
     pub disk_full: bool,
-    /// Ends after so long, in milliseconds of real time.
+    /// The real time until the fault expires.
     pub left_ms: u64,
 }
 
-/// A part of a backup.
+/// One message of a streamed backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupPart {
-    /// The state is frozen.
+    /// The node has frozen its state for the backup.
     Begun {
-        /// What it covers; size and checksum are not known yet.
+        /// The snapshot's metadata. Its size and checksum are not known yet.
         covers: Box<SnapshotMeta>,
-        /// How much there is in it, in the machine's words.
+        /// The state machine's summary of the backup's contents.
         summary: String,
     },
     Piece(Bytes),
     End {
         size_bytes: u64,
-        /// Their xxh3-128.
+        /// The xxh3-128 checksum of all backup data.
         checksum: Digest,
     },
 }
@@ -150,20 +153,19 @@ pub enum BackupPart {
 /// The answer of a node to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeReply {
-    /// What became of a command or a query.
+    /// The outcome of a client command or query.
     Client(ClientOutcome),
-    /// It holds now; a sentence.
+    /// The request succeeded, with a message for the user.
     Done(String),
-    /// Not allowed, or decided on facts that no longer hold.
+    /// The request is not permitted, or its precondition is no longer met.
     Refused {
-        /// Its kind, for programs.
         code: RefusalCode,
-        /// Why, and what to try.
+        /// The reason for the refusal and a suggested alternative.
         why: String,
     },
-    /// A part of a backup.
+    /// One message of a streamed backup.
     Backup(BackupPart),
-    /// The newest milestones.
+    /// The newest entries of the node's event journal.
     Journal(Box<JournalPart>),
 }
 
@@ -173,20 +175,20 @@ impl From<ClientOutcome> for NodeReply {
     }
 }
 
-/// What happened on a node.
+/// An item in a node's event stream.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeEvent {
     Event(ClusterEvent),
-    /// So many things that nobody had room for.
+    /// The number of events dropped because a buffer was full.
     Missed(u64),
 }
 
-/// A request without an answer.
+/// The error for a request that received no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct RequestError {
-    /// It was sent, and nobody can say whether the node acted on it.
+    /// Whether the request was sent, in which case the node may have executed it.
     pub maybe_acted: bool,
-    /// What went wrong; safe to show.
+    /// The sanitized error message.
     pub why: String,
 }

@@ -1,26 +1,23 @@
-//! What is expected of an operation, and what came of it, as plain data.
-//!
-//! Kept true: times are cluster time in microseconds; what depends on more than is known claims nothing.
-//! Not here: who finds it out (`insight/forecast.rs`), who compares it with what happened (`insight/score.rs`).
+//! The data types for predicted and observed effects of operations. All times are cluster time.
 
 use super::operation::Operation;
 use crate::raft::{Index, NodeId, Term};
 
-/// What an operation does to the writes.
+/// The predicted effect of an operation on writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpectedWrites {
-    /// They go on under the same leader.
+    /// Writes continue under the same leader.
     GoOn,
-    /// They wait for a new leader, for so long from the operation on.
+    /// Writes pause until a new leader commits. The bounds are measured from the operation's start.
     Wait { least_us: u64, most_us: u64 },
-    /// They stop until something else changes.
+    /// Writes stop until the cluster changes again.
     Stop,
-    /// It depends on links that lose or delay messages, or on a slow disk.
+    /// The effect is unpredictable because of degraded links or a slow disk.
     Unsure,
 }
 
 impl ExpectedWrites {
-    /// Its word for programs.
+    /// Returns the name used in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -35,41 +32,41 @@ impl ExpectedWrites {
 /// Entries that another leader may overwrite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AtRisk {
-    /// The node that has them.
+    /// The node that holds the entries.
     pub node: NodeId,
-    /// The first and the last of them; `None`: it has none now.
+    /// The first and last index at risk, or `None` if no existing entry is at risk.
     pub entries: Option<(Index, Index)>,
-    /// It goes on taking commands until it notices that it does not lead any more.
+    /// Whether the old leader keeps accepting commands until it notices that it has been deposed.
     pub takes_more: bool,
 }
 
-/// What is expected of an operation.
+/// The predicted effect of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Forecast {
-    /// With nodes in place of `leader`.
+    /// The operation, with the target `leader` resolved to a node ID.
     pub operation: Operation,
-    /// The nodes run elsewhere, so that who runs is only known from what they report.
+    /// Whether the nodes are remote, so that their state is known only from their reports.
     pub is_estimate: bool,
-    /// Who leads now, and in which term.
+    /// The leader and its term before the operation.
     pub leader: Option<(NodeId, Term)>,
-    /// Who can lead then, by id. Where writes go on it is the leader of now.
+    /// The possible leaders after the operation, sorted by ID.
     pub can_lead: Vec<NodeId>,
-    /// Members whose copies can count then, by id; all others are left behind.
+    /// The members that can still replicate entries after the operation, sorted by ID.
     pub can_commit: Vec<NodeId>,
     pub writes: ExpectedWrites,
     pub at_risk: Option<AtRisk>,
-    /// What makes it as it was before.
+    /// The operation that undoes the fault or restores writes.
     pub remedy: Option<Operation>,
 }
 
-/// What was seen after an operation.
+/// The observed effect of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObservedOutcome {
-    /// Who led in the end, followed by a majority.
+    /// The final leader and its term, if a majority followed it.
     pub leader: Option<(NodeId, Term)>,
-    /// Whether entries could be committed in the end.
+    /// Whether the cluster could commit entries at the end of the observation.
     pub commits: bool,
-    /// For how long none could be, from the operation on; where it did not end, until it was judged.
+    /// The time from the operation until writes resumed or the observation ended.
     pub waited_us: u64,
 }
 
@@ -80,21 +77,21 @@ pub enum ForecastClaim {
     Writes,
 }
 
-/// Why nobody can say whether a forecast was right.
+/// The reason why a forecast could not be verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undecided {
-    /// Something else was done, or happened, before it showed.
+    /// Another change interfered before the outcome was visible.
     Disturbed,
     /// Too few nodes reported.
     Unseen,
-    /// It claimed nothing.
+    /// The forecast made no definite prediction.
     Unsure,
 }
 
-/// What became of a forecast.
+/// The result of comparing a forecast with the observed outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Judgement {
-    /// `in_time`: writes waited as long as was expected; `None` where none were to wait.
+    /// The forecast was correct. `in_time` is whether a predicted pause stayed within its bounds.
     Right {
         seen: ObservedOutcome,
         in_time: Option<bool>,
@@ -107,7 +104,7 @@ pub enum Judgement {
 }
 
 impl Judgement {
-    /// Its word for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -121,31 +118,31 @@ impl Judgement {
 /// A forecast that was made before an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PastForecast {
-    /// Counts the forecasts of this session, from 1.
+    /// The forecast's sequence number in this session, starting at 1.
     pub number: u64,
     pub at_us: u64,
     pub forecast: Forecast,
-    /// `None`: that does not show yet.
+    /// The forecast's result, or `None` while the outcome is pending.
     pub judged: Option<Judgement>,
 }
 
-/// How good the forecasts of a session were.
+/// The accuracy statistics of a session's forecasts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Score {
     pub right: u64,
     pub wrong: u64,
     pub undecided: u64,
-    /// Of those that were right, how often writes waited …
+    /// The number of correct forecasts that predicted a write pause.
     pub waits: u64,
-    /// … and how often as long as was expected.
+    /// The number of write pauses that stayed within their predicted bounds.
     pub in_time: u64,
 }
 
-/// The forecasts of a session, and what became of them.
+/// A session's forecasts and their results.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ForecastLog {
-    /// The newest last; the oldest fall out.
+    /// The most recent forecasts, oldest first.
     pub forecasts: Vec<PastForecast>,
-    /// Of all, also of those that fell out.
+    /// The accuracy of all forecasts, including those no longer listed.
     pub score: Score,
 }

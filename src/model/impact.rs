@@ -1,10 +1,7 @@
-//! What an operation would take from a cluster: nothing that matters, the leader, or the majority. Pure.
+//! Estimates whether an operation would cost a cluster its leader or its quorum.
 //!
-//! An estimate, from what is known now: nodes that do not answer are counted as not there.
-//!
-//! Kept true: links are judged in both directions, as a leader needs answers; a link that an operation would only slow
-//! beyond an election timeout counts as cut; what heals takes nothing.
-//! Not here: what will happen (`insight/forecast.rs`), who is asked before it is done (`tui/`, `cli/`), who may do it (`policy.rs`).
+//! Unresponsive nodes count as down. A link must work in both directions, because a leader needs
+//! replies. A delay of an election timeout or more counts as a cut. Healing has no impact.
 
 use super::grammar;
 use super::member_plan::MemberPlan;
@@ -18,27 +15,28 @@ use crate::transport::clock::ClockRate;
 use crate::transport::faults::Rules;
 use crate::util::units::or_dash;
 
-/// Nothing passes.
+/// The rule that drops all messages on a link.
 pub const CUT: LinkRule = LinkRule::Cut { kind: None };
 
-/// The shortest election timeout, where none is reported.
+/// The shortest election timeout assumed if no node reports one.
 const TIMEOUT_TICKS: u64 = 15;
 
-/// What would be done, and lost. Its texts are safe to show.
+/// The consequences of a disruptive operation. All texts are sanitized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Impact {
-    /// The line that asks for it.
+    /// The operation as a command line.
     pub line: String,
-    /// What it is done to.
+    /// A description of the affected nodes or links.
     pub object: String,
-    /// How many nodes it takes from those that could lead.
+    /// A description of how many nodes stop counting toward the majority.
     pub count: String,
-    /// How long it lasts.
+    /// A description of how long the effect lasts.
     pub lasts: &'static str,
     pub leader: bool,
-    /// Nobody can be elected any more.
+    /// Whether the cluster would lose its quorum.
     pub quorum: bool,
-    /// What is to be typed; nothing, where neither would be lost.
+    /// The text that the user must type to confirm. Empty if the leader and the quorum both
+    /// survive.
     pub wants: String,
 }
 
@@ -50,7 +48,8 @@ impl Impact {
     }
 }
 
-/// The operation with `leader` replaced by who leads now: what is confirmed is what is done.
+/// Replaces the target `leader` with the current leader's ID, so that the operation affects the
+/// node that the user confirmed.
 #[must_use]
 pub fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
     if let Operation::Crash(target)
@@ -68,16 +67,16 @@ pub fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
     operation
 }
 
-/// Nodes and links as they would be.
+/// The state of the nodes and links after an operation.
 struct After<'a> {
     view: &'a ClusterView,
-    /// Nodes that it names.
+    /// The nodes that the operation targets.
     hit: Vec<NodeId>,
     gone: Vec<NodeId>,
     cut: Vec<(NodeId, NodeId)>,
-    /// Links that it does something to, whether or not that cuts them.
+    /// The links that the operation affects, whether or not it cuts them.
     touched: Vec<(NodeId, NodeId)>,
-    /// Cuts of now do not stay.
+    /// Whether the operation replaces the existing link cuts.
     replaces: bool,
 }
 
@@ -94,7 +93,7 @@ impl<'a> After<'a> {
         !self.cut.contains(&(from, to)) && (self.replaces || !self.view.is_cut(from, to))
     }
 
-    /// Who could lead: those that speak with a majority, both ways.
+    /// Returns the voters that have two-way connections to a majority.
     fn could_lead(&self) -> Vec<NodeId> {
         let able: Vec<NodeId> = self.view.nodes.iter().filter(|node| self.is_able(node)).map(|node| node.id).collect();
         let members = &self.view.members;
@@ -121,7 +120,7 @@ pub fn shortest_election_timeout(nodes: &[NodeView]) -> Ticks {
     timeouts.min().unwrap_or(TIMEOUT_TICKS)
 }
 
-/// Whether a rule keeps a leader from being heard in time.
+/// Whether a rule prevents heartbeats from arriving within the election timeout.
 fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     match rule {
         LinkRule::Cut { .. } => true,
@@ -149,7 +148,8 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<After<'a>> 
             after.hit = hit;
         }
         Operation::Partition(groups) => {
-            // One group alone means these against all others; nodes in none of several are alone.
+            // A single group is split from all other nodes. With several groups, unlisted nodes are
+            // isolated.
             let rest = groups.len();
             let side = |id: &NodeId| groups.iter().position(|group| group.contains(id)).unwrap_or(rest);
             let apart = |from: &NodeId, to: &NodeId| side(from) != side(to) || rest > 1 && side(from) == rest;
@@ -188,7 +188,7 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<After<'a>> 
     Some(after)
 }
 
-/// The rules that a fault of links puts on them, in the order in which they are set.
+/// Returns the link rules that a network fault installs, in order.
 pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links, LinkRule)> {
     if let Operation::Link { links, rule } = operation {
         return vec![(*links, *rule)];
@@ -197,7 +197,8 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
     cut.into_iter().map(|(from, to)| (Links::One { from, to }, CUT)).collect()
 }
 
-/// Whether it lasts no longer than the session, where the cluster is not its own: a fault, or a load without an end.
+/// Whether the operation's effect on an attached cluster ends when the session closes. This applies
+/// to leased faults and to a load without a duration.
 #[must_use]
 pub const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
@@ -232,7 +233,7 @@ pub const fn ends_with_session(operation: &Operation) -> bool {
     }
 }
 
-/// Whether it is done to break something.
+/// Whether the operation injects a fault.
 #[must_use]
 pub const fn is_fault(operation: &Operation) -> bool {
     matches!(
@@ -250,7 +251,7 @@ pub const fn is_fault(operation: &Operation) -> bool {
     )
 }
 
-/// What takes an operation back.
+/// Returns the operation that undoes a fault.
 #[must_use]
 pub const fn undo(operation: &Operation) -> Operation {
     match operation {
@@ -261,14 +262,14 @@ pub const fn undo(operation: &Operation) -> Operation {
     }
 }
 
-/// All that takes an operation back, in this order.
+/// Returns the full sequence of operations that undoes a fault.
 #[must_use]
 pub fn undo_all(operation: &Operation) -> Vec<Operation> {
     let restart = if let Operation::FillDisk(target) = operation { Some(Operation::Restart(*target)) } else { None };
     [undo(operation)].into_iter().chain(restart).collect()
 }
 
-/// The same, but faults on other links and nodes stay in force, where an operation can tell them apart.
+/// Returns operations that undo one fault while leaving other faults active where possible.
 #[must_use]
 pub fn undo_alone(operation: &Operation) -> Vec<Operation> {
     match operation {
@@ -280,7 +281,8 @@ pub fn undo_alone(operation: &Operation) -> Vec<Operation> {
     }
 }
 
-/// What an operation would do, if it is a fault, or a forced change of the members.
+/// Estimates the impact of a fault or a forced membership change. Returns `None` for other
+/// operations.
 #[must_use]
 pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     if let Operation::Members(change) = operation {
@@ -291,7 +293,7 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     let (before, left) = (now.could_lead(), then.could_lead());
     let takes_node = view.nodes.iter().any(|node| node.is_running() && then.gone.contains(&node.id));
     let takes_link = then.cut.iter().any(|(from, to)| now.passes(*from, *to));
-    // What is there already takes nothing.
+    // Repeating a fault that is already active has no further impact.
     let takes = takes_node || takes_link;
     let leader = view.leader().filter(|_| takes);
     let lost = leader
@@ -332,8 +334,8 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     })
 }
 
-/// What a forced change of the members takes: it ends for good what fewer than a majority of the new voters can do. Without force
-/// that is refused.
+/// Returns the impact of a forced membership change that leaves too few running voters for a
+/// quorum. The same change is refused if it is not forced.
 fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperation) -> Option<Impact> {
     let MemberOperation::Forced(_) = change else { return None };
     let plan = MemberPlan::of(view, change).ok()?;
@@ -356,7 +358,7 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
     })
 }
 
-/// Links that it does something to, in each direction.
+/// Describes the affected links, counting each direction separately.
 fn links(then: &After<'_>) -> String {
     let touched = if then.touched.is_empty() { &then.cut } else { &then.touched };
     match touched.as_slice() {
@@ -365,8 +367,8 @@ fn links(then: &After<'_>) -> String {
     }
 }
 
-/// Whether no node could reach a majority over links that pass everything in both directions, with `new` rules on top of
-/// those in force.
+/// Whether adding the `new` rules to the `active` ones leaves no voter with two-way connections to
+/// a majority.
 #[must_use]
 pub fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
     let mut rules = Rules::new(members.members(), 0);
@@ -379,13 +381,13 @@ pub fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[
 }
 
 impl ClusterView {
-    /// Whether nothing at all passes from `from` to `to`.
+    /// Whether an injected fault drops all messages from `from` to `to`.
     #[must_use]
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.rules_on(from, to).any(LinkRule::stops_all)
     }
 
-    /// Whether two nodes can speak with each other, both ways; a node can with itself.
+    /// Whether neither direction between two nodes is cut. A node is connected to itself.
     #[must_use]
     pub fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
         one == other || !(self.is_cut(one, other) || self.is_cut(other, one))

@@ -9,7 +9,7 @@ use crate::machine::sessions::SessionRequest;
 use crate::raft::{Entry, EntryKind, LogPosition};
 use crate::util::text::{clip, is_safe, safe};
 
-/// The widest label and the widest description of a command, in terminal cells.
+/// The maximum widths of a command's label and description, in terminal cells.
 const LABEL_CELLS: usize = 12;
 const TEXT_CELLS: usize = 60;
 
@@ -20,7 +20,7 @@ pub struct LogEntry {
     pub content: EntryContent,
 }
 
-/// What an entry holds. All but commands are Raft's own entries.
+/// The content of a log entry. All variants except `Command` are internal to Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryContent {
     /// The empty entry with which a leader begins its term.
@@ -30,9 +30,9 @@ pub enum EntryContent {
     /// A client opens a session.
     NewClient,
     Command {
-        /// Such as `Oslo`.
+        /// A short label for the command, such as `Oslo`.
         label: String,
-        /// Such as `SET city Oslo`.
+        /// The full command, such as `SET city Oslo`.
         text: String,
     },
 }
@@ -58,9 +58,9 @@ impl LogEntry {
         Self { position: entry.position(), content }.sanitized()
     }
 
-    /// Makes the texts of entries from a node or a file short and safe to show.
+    /// Truncates and sanitizes the texts of entries that came from a node or a file.
     pub fn sanitize_all(entries: &mut Arc<[Self]>) {
-        // A recording has millions of entries, and nearly all are fine as they are.
+        // Avoid copying clean entries, because a recording has millions of them.
         let is_fine = |text: &str, cells| {
             is_safe(text) && if text.is_ascii() { text.len() <= cells } else { clip(text, cells) == text }
         };

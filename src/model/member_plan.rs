@@ -1,30 +1,30 @@
-//! What a change of the members leads to: its steps, and how many voters may fail then (thesis 4.1, 4.2.1).
+//! Plans the steps of a membership change (thesis 4.1, 4.2.1).
 //!
-//! Kept true: nothing is planned that would leave the cluster without a majority of running voters, unless it is forced.
-//! Not here: who carries it out (`session/hub/members.rs`), the words for it (`grammar/`), its picture (`tui/view/members.rs`).
+//! A change that would leave no majority of running voters is refused unless it is forced.
 
 use super::refusal::NO_LEADER;
 use super::{ClusterView, MemberOperation, NodeView, RefusalCode, Refused};
 use crate::raft::{ChangeRefusal, Configuration, MemberChange, NodeId};
 
-/// A change of the members, decided on those of now.
+/// The steps and the result of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberPlan {
-    /// Each is one change of the configuration, and begins when the one before is committed. There are none if the members are
-    /// already as the operation asks.
+    /// The configuration changes, each of which starts after the previous one commits. The list is
+    /// empty if the membership is already as requested.
     pub steps: Vec<Vec<MemberChange>>,
-    /// The members of now.
+    /// The current configuration.
     pub before: Configuration,
     /// The members after the last step.
     pub after: Configuration,
-    /// Who is new, and has to be started.
+    /// The new node, which has to be started.
     pub added: Option<NodeId>,
-    /// Who is removed for good.
+    /// The node that is removed permanently.
     pub removed: Option<NodeId>,
 }
 
 impl MemberPlan {
-    /// What an operation leads to; refused where the members do not allow it, and where too few voters would run.
+    /// Plans a membership change. Fails if the change is invalid or too few voters would be
+    /// running.
     pub fn of(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
         let plan = Self::whatever_runs(view, operation)?;
         if !matches!(operation, MemberOperation::Forced(_)) {
@@ -35,7 +35,8 @@ impl MemberPlan {
 
     fn whatever_runs(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
         let now = view.members.after_joint();
-        // Each step is left out if an earlier attempt has taken it, so that the same command continues where that one stopped.
+        // Skip the steps that are already done, so that repeating an interrupted command resumes
+        // it.
         let add = |node: NodeId, address: &Option<String>| {
             (!now.is_member(node)).then(|| MemberChange::Add { node, address: address.clone().unwrap_or_default() })
         };
@@ -81,7 +82,7 @@ impl MemberPlan {
         Ok(Self { steps, before, after, added, removed })
     }
 
-    /// Whether a voter runs when the change is made, as far as this console sees it.
+    /// Whether a voter is running or will be started by this change.
     #[must_use]
     pub fn runs(&self, view: &ClusterView, voter: NodeId) -> bool {
         self.added == Some(voter) || view.node(voter).is_some_and(NodeView::is_running)
@@ -105,7 +106,7 @@ impl MemberPlan {
         Err(Refused::new(RefusalCode::NotReady, why))
     }
 
-    /// What the number of voters means: `4 voters tolerate 1 failure, as 3 did`.
+    /// Describes the resulting fault tolerance, as in `4 voters tolerate 1 failure, as 3 did`.
     #[must_use]
     pub fn tolerance(&self) -> String {
         let tolerated = |members: &Configuration| members.voters().len() - members.majority();

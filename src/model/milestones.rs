@@ -6,14 +6,14 @@ use super::event::ClusterEventKind;
 use super::own_report::RunState;
 use crate::raft::EventKind;
 
-/// Something that happened to a node, as its journal has it.
+/// One event in a node's journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalEntry {
-    /// By the clock of the node's machine: microseconds since 1970.
+    /// The Unix time of the event, by the node's clock.
     pub unix_us: u64,
     /// Cluster time of the node in microseconds.
     pub at_us: u64,
-    /// A run of the node ended with it.
+    /// Whether this was the last event before the node stopped.
     pub last: bool,
     pub what: ClusterEventKind,
 }
@@ -21,15 +21,16 @@ pub struct JournalEntry {
 /// The newest entries of a journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalPart {
-    /// The clock of the node's machine now: microseconds since 1970.
+    /// The current Unix time, by the node's clock.
     pub now_unix_us: u64,
-    /// The oldest first.
+    /// The journal entries, oldest first.
     pub entries: Vec<JournalEntry>,
-    /// Lines among them that cannot be read, and events that were never written.
+    /// The number of events that were unreadable or never written.
     pub missing: u64,
 }
 
-/// Whether this belongs in a journal: what explains later what a cluster went through, and happens seldom.
+/// Whether an event belongs in the journal, which keeps only rare events that help explain
+/// incidents.
 #[must_use]
 pub const fn is_milestone(what: &ClusterEventKind) -> bool {
     match what {
@@ -50,7 +51,7 @@ pub const fn is_milestone(what: &ClusterEventKind) -> bool {
     }
 }
 
-/// Whether an event of a node's protocol is a milestone.
+/// Whether a Raft protocol event belongs in the journal.
 #[must_use]
 pub const fn marks(kind: &EventKind) -> bool {
     matches!(
@@ -61,7 +62,7 @@ pub const fn marks(kind: &EventKind) -> bool {
             | EventKind::BecameFollower { leader: Some(_) }
             | EventKind::SteppedDown { .. }
             | EventKind::Voted { .. }
-            // Pre-votes are asked for again and again where no leader is found.
+            // Refused pre-votes are omitted, because they repeat for as long as there is no leader.
             | EventKind::VoteRefused { pre: false, .. }
             | EventKind::Truncated { .. }
             | EventKind::MembersChanged { .. }

@@ -1,11 +1,8 @@
-//! What an operator and a cluster say to each other.
+//! The engine-independent data types shared by nodes and the console. This module does no I/O.
 //!
-//! An operator sends an [`Operation`] and gets one [`Answer`]; meanwhile the cluster publishes what it is
-//! ([`ClusterView`], whole, at most some twenty times a second) and what happens ([`ClusterEvent`], one by one). All of it is
-//! plain data with public fields; `Option` means "cannot be known". One grammar (`grammar/`) serves the command line of
-//! the console, standard input and scripts.
-//!
-//! The model is the same for all engines, and does no I/O. An operation says what is wanted; only observations say what is.
+//! An operator sends an [`Operation`] and receives one [`Answer`]. The cluster publishes its
+//! complete state as a [`ClusterView`], up to about twenty times per second, and each change as a
+//! [`ClusterEvent`]. Views contain only observed state, and unknown values are `None`.
 
 pub mod answer;
 pub mod engine_info;

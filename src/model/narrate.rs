@@ -1,8 +1,6 @@
-//! Events and answers as sentences for people: what happened, why, and the section of the paper.
+//! Formats events and operation results as one-line messages, with references to the Raft paper.
 //!
-//! Kept true: text that came from a client, a disk or a network is sanitized before it becomes part of a sentence; a
-//! sentence is one line.
-//! Not here: time stamps and colours (`cli/`, `tui/`); the short form of an event (`raft/event.rs`).
+//! Text from a client, a disk or the network is always sanitized.
 
 use super::answer::Answer;
 use super::event::{ClusterEvent, ClusterEventKind};
@@ -16,15 +14,15 @@ use crate::util::text::clip;
 pub(crate) use crate::util::text::safe;
 use crate::util::units::{duration, size};
 
-/// How much of a command a sentence quotes, in cells.
+/// The maximum width of a quoted command, in terminal cells.
 const QUOTE_MAX: usize = 100;
 
-/// How important an event is for people.
+/// The importance of an event to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Normal work of the protocol.
+    /// Routine protocol activity.
     Info,
-    /// A change of leader, of a node's state, or by an operator.
+    /// A leader change, a node state change or an operator action.
     Notice,
     /// Something that reduces availability.
     Warn,
@@ -33,7 +31,6 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// Its name in lower case.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -45,7 +42,6 @@ impl Severity {
     }
 }
 
-/// How important this is for people.
 #[must_use]
 pub fn severity(happened: &ClusterEvent) -> Severity {
     match &happened.what {
@@ -96,13 +92,13 @@ fn event_severity(kind: &EventKind) -> Severity {
     }
 }
 
-/// A sentence without time stamp; `None` for events that people are not told.
+/// Describes an event without a timestamp. Returns `None` for events that are not displayed.
 #[must_use]
 pub fn sentence(happened: &ClusterEvent) -> Option<String> {
     match &happened.what {
         ClusterEventKind::Node { node, event } => is_told(event).then(|| event_sentence(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
-            // The event `Started` says more.
+            // The more detailed `Started` event is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
             RunState::Sealed => Some(format!("{node} is sealed")),
             RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
@@ -127,7 +123,8 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
             | MessageKind::TransferVote
             | MessageKind::InstallSnapshot
             | MessageKind::InstallSnapshotReply => Some(format!("a fault on {from}>{to} dropped {count} {kind}")),
-            // A cut link loses these many times a second, or at each election timeout.
+            // These drops are too frequent to display, since they recur with every heartbeat or
+            // election.
             MessageKind::PreVote
             | MessageKind::PreVoteReply
             | MessageKind::Heartbeat
@@ -141,20 +138,20 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
     }
 }
 
-/// Whether people are told of an event of a node.
+/// Whether a Raft event is displayed to the user.
 #[must_use]
 pub const fn is_told(event: &Event) -> bool {
     match &event.kind {
-        // Its answer to the request for a vote comes next.
+        // After a vote request, the following vote or refusal event is displayed instead.
         EventKind::BecameFollower { leader: None } => !asked_for_a_vote(event.cause),
-        // Followers learn from their leader what is committed and who the members are; the news is the leader's own decision.
+        // Display these events only on the leader, because followers merely repeat its decision.
         EventKind::Committed { .. } | EventKind::MembersChanged { .. } => !follows(event.cause),
-        // Voters say why they refuse. Of a pre-vote it is enough who starts it and who wins it.
+        // Voters report their own refusals, and individual pre-votes are too detailed to display.
         EventKind::VoteCounted { granted, pre, .. } => *granted && !*pre,
-        // A request that comes too late changes nothing.
+        // A pre-vote request from an old term has no effect.
         EventKind::VoteRefused { pre: true, why: VoteRefusal::OldTerm, .. }
         | EventKind::PreVoteGranted { .. }
-        // Normal work of the protocol.
+        // Routine protocol activity is not displayed.
         | EventKind::Appended { .. }
         | EventKind::Durable { .. }
         | EventKind::Applied { .. }
@@ -167,20 +164,20 @@ pub const fn is_told(event: &Event) -> bool {
     }
 }
 
-/// What a node repeats, without effect, as long as it finds no leader.
+/// A step that a node repeats for as long as it finds no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Vain {
-    /// Its election timeout expires.
+    /// The node's election timeout expires.
     TimesOut,
-    /// It asks for pre-votes.
+    /// The node requests pre-votes.
     Asks,
-    /// It refuses a pre-vote to this node.
+    /// The node refuses a pre-vote to the given candidate.
     Refuses(NodeId),
-    /// It did not get a majority of pre-votes.
+    /// The node fails to get a majority of pre-votes.
     GivesUp,
 }
 
-/// For such an event: the node, its term, and what it does. Many of them in a row can be told as one.
+/// Classifies an event as a step of a failing election, so that repeats can be collapsed.
 #[must_use]
 pub fn in_vain(happened: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
     let ClusterEventKind::Node { node, event } = &happened.what else { return None };
@@ -194,7 +191,7 @@ pub fn in_vain(happened: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
     Some((*node, event.term, vain))
 }
 
-/// A sentence for a node that takes part again without a restart. No event tells of it.
+/// Describes a node that returns without a restart, for which there is no Raft event.
 #[must_use]
 pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<String> {
     match (before, now) {
@@ -205,13 +202,13 @@ pub fn returned(node: NodeId, before: &RunState, now: &RunState) -> Option<Strin
     }
 }
 
-/// [`answer_with`] for the machine that ships.
+/// Formats an operation's result for the default state machine.
 #[must_use]
 pub fn answer(answer: &Answer) -> String {
     answer_with(answer, machine::default_commands())
 }
 
-/// The answer to an operation as one line of any length. `commands` describe the machine's replies.
+/// Formats an operation's result as one line, using `commands` to describe state machine replies.
 #[must_use]
 pub fn answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     match answer {
@@ -223,7 +220,7 @@ pub fn answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     }
 }
 
-/// Who leads, as far as the nodes say.
+/// Describes the current leader according to the nodes' reports.
 #[must_use]
 pub fn who_leads(view: &ClusterView) -> String {
     let leads = |leader: NodeId, term: Option<Term>| match term {
@@ -237,22 +234,23 @@ pub fn who_leads(view: &ClusterView) -> String {
     }
 }
 
-/// The texts of the events for `stop` and `resume`, and the start of the one for `pace`.
+/// The event texts for `stop` and `resume`, and the prefix of the event text for `pace`.
 pub const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
 pub const CLOCK_RUNS: &str = "the cluster's clock runs";
 pub const CLOCK_PACE: &str = "cluster time runs at";
 
-/// Whether a clock event only reports `stop`, `resume` or `pace`. Recordings store nothing but its text.
+/// Whether a clock event only reports `stop`, `resume` or `pace`. This matches on the text, because
+/// recordings store nothing else about the event.
 #[must_use]
 pub fn is_clock_setting(what: &str) -> bool {
     [CLOCK_STOPPED, CLOCK_RUNS, CLOCK_PACE].iter().any(|start| what.starts_with(start))
 }
 
-/// What an expired session means for its command.
+/// The message for a command whose client session has expired.
 pub const SESSION_EXPIRED: &str =
     "the client's session has expired; the command may have been applied: read to find out";
 
-/// What became of a command or a query, in words.
+/// Describes the outcome of a client command or query.
 fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, commands: &dyn CommandSet) -> String {
     let took = duration(took_us);
     match outcome {
@@ -279,14 +277,14 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
     }
 }
 
-/// The beginning of a command, and its length if it was cut.
+/// Sanitizes a command for display. A long command is truncated and followed by its size.
 fn quote(text: &str) -> String {
     let safe = safe(text);
     let shown = clip(&safe, QUOTE_MAX);
     if shown == safe { safe } else { format!("{shown} ({} bytes)", text.len()) }
 }
 
-/// A sentence for an event of which people are told ([`is_told`]).
+/// Describes a Raft event for the event log.
 fn event_sentence(node: NodeId, event: &Event) -> String {
     let term = event.term;
     match &event.kind {

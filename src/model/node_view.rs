@@ -1,6 +1,6 @@
-//! One member of a cluster, in terms that fit every Raft implementation.
+//! The engine-independent state of one cluster member.
 //!
-//! Whatever an engine does not report is `None`, and must never be read as zero or as healthy.
+//! A value that an engine does not report is `None`, and must never be treated as zero or healthy.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_U
 use crate::transport::alarm::Cause;
 use crate::transport::sent::SentMessage;
 
-/// From this age on a node's state is called stale: real time in microseconds.
+/// The real-time age at which a node's report is stale.
 pub const STALE_US: u64 = 2_000_000;
 
-/// What a member reports about itself.
+/// The Raft state that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeReport {
-    /// Rises whenever the process may have restarted.
+    /// A counter that increases whenever the process may have restarted.
     pub epoch: Epoch,
     pub role: Option<Role>,
     pub term: Option<Term>,
@@ -38,7 +38,7 @@ pub struct NodeReport {
     pub vitals: Vitals,
 }
 
-/// What a leader knows of one follower.
+/// A leader's replication progress for one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowerProgress {
     pub id: NodeId,
@@ -46,13 +46,14 @@ pub struct FollowerProgress {
     pub match_index: Option<Index>,
     pub next_index: Option<Index>,
     pub mode: Option<ProgressMode>,
-    /// Unacknowledged messages, and their bytes.
+    /// The number and total size of unacknowledged messages.
     pub in_flight: Option<(usize, u64)>,
-    /// Cluster time since the leader last heard from it; a lower bound for polled members.
+    /// The cluster time since the follower's last response. This is a lower bound for polled
+    /// members.
     pub silent_us: Option<u64>,
-    /// A snapshot that is being sent: acknowledged bytes, total bytes.
+    /// The acknowledged and total bytes of a snapshot in transfer.
     pub snapshot: Option<(u64, u64)>,
-    /// Whether its log counts towards a commit; false in quarantine.
+    /// Whether the follower counts toward a commit quorum. False during quarantine.
     pub counted: bool,
 }
 
@@ -66,7 +67,8 @@ pub enum Backlog {
     Waiting(u64),
 }
 
-/// Ages, rates and sizes. For polled members, ages are lower bounds: they start when the console first saw the state.
+/// A member's health metrics. For polled members, ages are lower bounds, measured from when the
+/// console first saw the state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Vitals {
     /// The shortest election timeout, in cluster time.
@@ -78,12 +80,12 @@ pub struct Vitals {
     pub backlog: Backlog,
     /// Real time that the oldest write has been waiting for the disk.
     pub unsynced_us: Option<u64>,
-    /// Real time that disk syncs take.
+    /// The latency of disk syncs, in real time.
     pub sync: Latency,
-    /// The median of the syncs of the last few seconds.
+    /// The median sync latency over the last few seconds.
     pub recent_sync_us: Option<u64>,
     pub applied_per_second: Option<f32>,
-    /// From a proposal until it is applied.
+    /// The latency from proposing a command to applying it.
     pub apply_latency: Latency,
     pub database: Option<DatabaseSize>,
     /// The result of a linearizable read through this member.
@@ -92,36 +94,36 @@ pub struct Vitals {
     pub traffic: Vec<LinkTraffic>,
     /// How many leaders the process has seen, and the microseconds since it started.
     pub leaders_seen: Option<(u64, u64)>,
-    /// Whether it asks for pre-votes before it starts an election.
+    /// Whether the member has pre-vote enabled.
     pub pre_vote: Option<bool>,
-    /// `None` if the member streams its state.
+    /// The polling status, or `None` if the member streams its state.
     pub polling: Option<Polling>,
 }
 
 /// How a member is polled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Polling {
-    /// The interval of the most frequent calls.
+    /// The shortest polling interval.
     pub every_us: u64,
-    /// Whether the samples span enough time to show a counter that stands still.
+    /// Whether the samples span enough time to detect a counter that has stopped increasing.
     pub is_warm: bool,
     /// How long ago the counters were read.
     pub counters_age_us: Option<u64>,
     pub sources: Vec<SourceStatus>,
     /// The age of the process when its counters were read.
     pub uptime_us: Option<u64>,
-    /// A risk in its settings, or a limit on what can be seen.
+    /// A warning about a risky setting or about limited monitoring data.
     pub warning: Option<String>,
 }
 
-/// One of the calls by which a member is polled.
+/// The status of one API call that is used to poll a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceStatus {
-    /// Such as `/metrics`.
+    /// The name of the API call, such as `/metrics`.
     pub name: String,
-    /// What cannot be seen without it.
+    /// A description of the data that the call provides.
     pub provides: String,
-    /// Why it gives no data; `None` while it answers.
+    /// The reason why the call returns no data, or `None` if it works.
     pub missing: Option<String>,
 }
 
@@ -129,15 +131,16 @@ pub struct SourceStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseSize {
     pub bytes: u64,
-    /// What would be left after defragmenting.
+    /// The size that the database would have after defragmentation.
     pub in_use_bytes: Option<u64>,
     pub quota_bytes: Option<u64>,
-    /// By how many bytes it has grown, and within how many microseconds.
+    /// The recent growth, as (bytes, interval in microseconds).
     pub growth: Option<(u64, u64)>,
 }
 
 impl DatabaseSize {
-    /// Microseconds until the quota is reached at the present growth; `None` if the database is not growing.
+    /// Microseconds until the quota is reached at the present growth; `None` if the database is not
+    /// growing.
     #[must_use]
     pub fn left_us(&self) -> Option<u64> {
         let (grown, within_us) = self.growth.filter(|(grown, _)| *grown > 0)?;
@@ -159,7 +162,7 @@ pub enum ReadProbe {
     },
 }
 
-/// What a member's byte counters show about one peer.
+/// A member's traffic counters for one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkTraffic {
     pub peer: NodeId,
@@ -167,22 +170,23 @@ pub struct LinkTraffic {
     pub sent_bytes: u64,
     /// Nothing has arrived from the peer for at least this long.
     pub silent_us: u64,
-    /// Something has arrived from the peer within this time; `None` if the console never saw the counter rise.
+    /// An upper bound on the time since data last arrived, or `None` if the counter has never
+    /// increased.
     pub heard_within_us: Option<u64>,
     /// The member has been sending the peer more than keepalives for at least this long.
     pub sending_us: u64,
 }
 
-/// How another engine names a member.
+/// The name and ID of a member of an external engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberLabel {
-    /// What the member's `NodeId` prints as.
+    /// The name displayed for the member's `NodeId`.
     pub name: String,
-    /// The id that the engine's own tools take.
+    /// The member ID used by the engine's own tools.
     pub native_id: String,
-    /// Where its peers wait for it, if it was added and has never joined.
+    /// The configured peer address of a member that was added but has never joined.
     pub awaited_at: Option<String>,
-    /// Its id and name exactly as the server sent them, which may be unsafe to show. Recordings omit them.
+    /// The member's ID and name as the server sent them. They are not sanitized and not recorded.
     #[serde(skip)]
     pub verbatim: Option<(String, String)>,
 }
@@ -190,22 +194,22 @@ pub struct MemberLabel {
 /// Why the console cannot reach a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConnectFailure {
-    /// Nothing listens at its address, or a firewall rejects the connection.
+    /// Nothing listens at the member's address, or a firewall rejects the connection.
     Refused,
     /// The connection attempt timed out.
     Timeout,
-    /// It accepts connections, but does not answer.
+    /// The member accepts connections but does not respond.
     NoAnswer,
     Tls,
-    /// It rejects the console's credentials.
+    /// The member rejects the console's credentials.
     Denied,
     Other,
-    /// It responds, and its reply shows why it reports no Raft state.
+    /// The member responds with an error that explains why it has no Raft state.
     Reported(Cause),
 }
 
 impl ConnectFailure {
-    /// Its name in JSON output.
+    /// Returns the name used in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -219,35 +223,36 @@ impl ConnectFailure {
     }
 }
 
-/// How the console reaches a node that is not in this process.
+/// Information about the console's connection to a node in another process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reach {
-    /// Where its peers reach it; empty if that is unknown. It is not recorded.
+    /// The node's Raft address, or empty if unknown. Recordings omit it.
     #[serde(skip)]
     pub peer_address: String,
-    /// Where it listens to consoles; empty when that is not known.
+    /// The node's control address, or empty if unknown.
     pub address: String,
-    /// Real time since it last reported itself, in microseconds; `None` before it did.
+    /// The real time since the node's last report, or `None` before the first.
     pub age_us: Option<u64>,
-    /// Real time of the last question and answer, in microseconds.
+    /// The real-time latency of the last request.
     pub round_trip_us: Option<u64>,
-    /// The version that it runs; empty when that is not known.
+    /// The node's software version, or empty if unknown.
     pub version: String,
-    /// Faults can be injected into it; `None` when that is not known.
+    /// Whether the node accepts injected faults, if known.
     pub chaos: Option<bool>,
-    /// Why the last attempt to reach it failed, while it is unreachable.
+    /// The last connection error, while the node is unreachable.
     pub failure: Option<ConnectFailure>,
-    /// Recordings keep this in a record of its own.
+    /// The peers' reports about the node. Recordings store them in a separate record.
     #[serde(skip)]
     pub indirect: IndirectEvidence,
 }
 
-/// What is known about a polled member that does not respond to this console.
+/// Indirect information about a polled member that does not respond to this console.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndirectEvidence {
-    /// The user did not list its address, and no discovered address has worked. Failing to reach it is therefore no finding.
+    /// Whether the member is expected to be unreachable, because the user did not list its address
+    /// and no discovered address has worked.
     pub is_out_of_reach: bool,
-    /// The most favorable report of any other member.
+    /// The best contact with this member that any peer reports.
     pub peers: Option<PeerContact>,
 }
 
@@ -256,58 +261,56 @@ pub struct IndirectEvidence {
 pub enum PeerContact {
     /// The last contact was at most this many microseconds ago.
     Within(u64),
-    /// A connection is open, which it would also be to a frozen process.
+    /// A connection is open, although the process behind it may be frozen.
     Connected,
-    /// A few more readings will decide.
+    /// More samples are needed to determine the contact state.
     Pending,
     Lost,
 }
 
 impl PeerContact {
-    /// The same report after some time has passed.
+    /// Adds `by_us` to the age of the last contact.
     #[must_use]
     pub const fn aged(self, by_us: u64) -> Self {
         if let Self::Within(us) = self { Self::Within(us.saturating_add(by_us)) } else { self }
     }
 }
 
-/// A node as far as it is known. One that does not run keeps the values of its last report.
+/// The known state of a node. A stopped node keeps the values from its last report.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeView {
-    /// Its id, unique in the cluster.
     pub id: NodeId,
-    /// `None` for nodes that are known by their number.
+    /// The engine's name for the member, or `None` for a node identified by number.
     pub label: Option<MemberLabel>,
     pub run_state: RunState,
-    /// Follower, pre-candidate, candidate or leader.
     pub role: Option<Role>,
-    /// It gets the log and does not vote.
+    /// Whether the node replicates the log without voting.
     pub is_learner: bool,
     pub term: Option<Term>,
-    /// The candidate that it voted for in this term.
+    /// The candidate that the node voted for in the current term.
     pub voted_for: Option<NodeId>,
-    /// The leader that it follows; itself when it leads.
+    /// The leader known to the node, which may be the node itself.
     pub leader: Option<NodeId>,
-    /// First index in its log.
+    /// The first index in the node's log.
     pub first_index: Option<Index>,
-    /// Last entry of its log.
+    /// The position of the last entry in the node's log.
     pub last: Option<LogPosition>,
     pub commit: Option<Index>,
     pub applied: Option<Index>,
-    /// The progress of its followers; `None` for a node that does not lead.
+    /// The replication progress of each follower, or `None` unless the node is a leader.
     pub followers: Option<Vec<FollowerProgress>>,
     pub vitals: Vitals,
-    /// How it is reached; `None` for a node in this process.
+    /// The connection details, or `None` for a node in this process.
     pub reach: Option<Reach>,
-    /// What it has measured around it.
+    /// The node's measurements of its links, disk and certificates.
     pub surroundings: Surroundings,
-    /// What it has sent just now, where that can be seen.
+    /// The messages that the node sent recently, if they are observable.
     pub sent: Vec<SentMessage>,
-    /// The newest entries of its log; empty if it does not report them.
+    /// The newest log entries, or empty if the node does not report them.
     pub tail: Arc<[LogEntry]>,
-    /// Its cluster time when it reported last, in microseconds. Each node counts from its own start.
+    /// The cluster time of the node's last report. Each node counts from its own start.
     pub reported_us: u64,
-    /// Details that only raft-tui's own nodes report. No verdict may depend on them.
+    /// Details that only native nodes report. The write status must not depend on them.
     pub own: Option<Box<OwnReport>>,
 }
 
@@ -356,7 +359,7 @@ impl From<&OwnReport> for NodeReport {
 }
 
 impl NodeView {
-    /// A member with what it reported last.
+    /// Creates the view of a member from its latest report.
     #[must_use]
     pub fn reported(id: NodeId, run_state: RunState, report: NodeReport) -> Self {
         Self {
@@ -383,27 +386,27 @@ impl NodeView {
         }
     }
 
-    /// One of raft-tui's own nodes with what it reported last; `None` if it never has.
+    /// Creates the view of a native node from its latest report, if there is one.
     #[must_use]
     pub fn new(id: NodeId, run_state: RunState, own: Option<OwnReport>) -> Self {
         let report = own.as_ref().map(NodeReport::from).unwrap_or_default();
         Self { own: own.map(Box::new), ..Self::reported(id, run_state, report) }
     }
 
-    /// What it is, in one word: a follower that does not vote is a learner.
+    /// Returns the name of the node's role, which is `learner` for a non-voting follower.
     #[must_use]
     pub fn role_name(&self) -> Option<&'static str> {
         let role = self.role?;
         Some(if self.is_learner && role == Role::Follower { "learner" } else { role.name() })
     }
 
-    /// Whether it runs, as far as is known, but reported itself too long ago to be relied on.
+    /// Whether the node is believed to be running but its last report is too old to trust.
     #[must_use]
     pub fn is_stale(&self) -> bool {
         self.is_running() && self.reach.as_ref().and_then(|reach| reach.age_us).is_some_and(|age| age >= STALE_US)
     }
 
-    /// Why this console cannot reach it.
+    /// Returns the connection error if this console cannot reach the node.
     #[must_use]
     pub fn failure(&self) -> Option<ConnectFailure> {
         self.reach.as_ref()?.failure
@@ -414,54 +417,53 @@ impl NodeView {
         self.reach.as_ref().map(|reach| reach.indirect).unwrap_or_default()
     }
 
-    /// Whether it runs and takes part.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.run_state == RunState::Running
     }
 
-    /// Whether it runs and calls itself leader.
+    /// Whether the node is running and claims to be the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.is_running() && self.role == Some(Role::Leader)
     }
 
-    /// Whether it may have lost part of its log: its copies do not count.
+    /// Whether the node is excluded from quorums because it may have lost part of its log.
     #[must_use]
     pub fn is_quarantined(&self) -> bool {
         self.status().is_some_and(|status| status.quarantined)
     }
 
-    /// The state of its Raft core, where it tells that.
+    /// Returns the state of the Raft core, which only native nodes report.
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
         self.own.as_ref().map(|own| &own.status)
     }
 
-    /// What this leader knows of a follower.
+    /// Returns this leader's replication progress for a follower.
     #[must_use]
     pub fn follower(&self, id: NodeId) -> Option<&FollowerProgress> {
         self.followers.iter().flatten().find(|follower| follower.id == id)
     }
 
-    /// What its byte counters show about a peer.
+    /// Returns the node's traffic counters for a peer.
     #[must_use]
     pub fn traffic_with(&self, peer: NodeId) -> Option<&LinkTraffic> {
         self.vitals.traffic.iter().find(|traffic| traffic.peer == peer)
     }
 
-    /// The calls that give no data for this member.
+    /// Returns the API calls that yield no data for this member.
     pub fn missing_sources(&self) -> impl Iterator<Item = &SourceStatus> {
         self.vitals.polling.iter().flat_map(|polling| &polling.sources).filter(|source| source.missing.is_some())
     }
 
-    /// The content of its entry at `index`, if it has reported that.
+    /// Returns the content of the entry at `index`, if the node has reported it.
     #[must_use]
     pub fn content_at(&self, index: Index) -> Option<&EntryContent> {
         self.tail.iter().find(|entry| entry.position.index == index).map(|entry| &entry.content)
     }
 
-    /// Term of its entry at `index`, if it has one in memory.
+    /// Returns the term of the entry at `index`, if the node's log contains that entry.
     #[must_use]
     pub fn term_at(&self, index: Index) -> Option<Term> {
         live::term_at(self.status()?, index)

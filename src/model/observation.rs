@@ -1,8 +1,4 @@
-//! What a cluster tells: the state of each node, of the whole, and what happens.
-//!
-//! Plain data, `Option` where a cluster cannot know. The state is what was reported, never what was asked for.
-//!
-//! Not here: how states are made (`session/`), words for events (`narrate.rs`).
+//! The observed state of a whole cluster. It reflects node reports, never requested changes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,43 +17,44 @@ use crate::node::meters::Latency;
 use crate::raft::{Configuration, NodeId, Term};
 use crate::transport::alarm::AlarmKind;
 
-/// A fault that is in force. What it does to links is in [`ClusterView::links`].
+/// An active injected fault. Its link rules are in [`ClusterView::links`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActiveFault {
-    /// Counts faults of this run.
+    /// The fault's sequence number.
     pub number: u64,
-    /// What was asked for, in the grammar's words.
+    /// The command that injected the fault.
     pub text: String,
-    /// The nodes on which it is in force.
+    /// The nodes that the fault affects.
     pub nodes: Vec<NodeId>,
-    /// Each write of their disks takes so much longer, in microseconds of cluster time ([`operation::STALLED_US`]: none ends).
+    /// The delay added to each disk write, in cluster time. [`operation::STALLED_US`] blocks all
+    /// writes.
     pub disk_delay_us: Option<u64>,
-    /// Their disks have no space left.
+    /// Whether the fault simulates a full disk.
     pub disk_full: bool,
-    /// Since when, microseconds of cluster time.
+    /// The cluster time at which the fault began.
     pub since_us: u64,
-    /// When it ends by itself: microseconds of real time from now. `None`: it stays until it is healed.
+    /// The real time until the fault expires, or `None` if it lasts until healed.
     pub left_us: Option<u64>,
-    /// Who put it there, where many may.
+    /// The user who injected the fault, on a shared cluster.
     pub by: Option<String>,
-    /// Whether it was put there by this session, and ends with it.
+    /// Whether this session injected the fault, which then ends with the session.
     pub own: bool,
 }
 
 /// Where the nodes of a session's cluster run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Hosting {
-    /// In the session's own process, over a network and a clock of its own.
+    /// The nodes run in this process, with an in-memory network and a controllable clock.
     #[default]
     InProcess,
-    /// As child processes of the session, over TCP.
+    /// The nodes run as child processes and communicate over TCP.
     Processes,
-    /// Elsewhere: the session is attached to them, and they go on without it.
+    /// The nodes run independently and outlive the session.
     Attached,
 }
 
 impl Hosting {
-    /// Its word, in output for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -68,27 +65,27 @@ impl Hosting {
     }
 }
 
-/// What a session may do now.
+/// The session's current permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionMode {
-    /// Everything that can be done at all: the cluster is the session's own.
+    /// The session started the cluster and may perform any supported operation.
     Own,
-    /// Watch and read, until it is armed.
+    /// The session is read-only until it is armed.
     #[default]
     Observe,
-    /// What the access allows, for a while.
+    /// The session may change the cluster for a limited time.
     Armed {
-        /// The access that it is armed for.
+        /// The granted access level.
         access: operation::Access,
-        /// Microseconds of real time that are left.
+        /// The real time until the session becomes read-only again.
         left_us: u64,
-        /// Why it was armed.
+        /// The operator's reason for arming the session.
         reason: String,
     },
 }
 
 impl SessionMode {
-    /// Its word, in output for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -99,7 +96,7 @@ impl SessionMode {
         }
     }
 
-    /// Whether the session may now do what takes this access.
+    /// Whether the session may currently perform operations that require the `needed` access level.
     #[must_use]
     pub fn allows(&self, needed: operation::Access) -> bool {
         match self {
@@ -110,24 +107,25 @@ impl SessionMode {
     }
 }
 
-/// Something that a node found wrong with the others or with itself and that does not stop it.
+/// A non-fatal problem that a node has detected in itself or in a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// The node that reports it.
+    /// The node that reports the alarm.
     pub node: NodeId,
     pub kind: AlarmKind,
     /// The node that has the problem, which may be a peer of the one that reports it.
     pub about: NodeId,
-    /// A sentence: what is wrong, and what to do.
+    /// A description of the problem and how to fix it.
     pub text: String,
-    /// Counts the alarms of a session, from 1; a node does not count its own.
+    /// The sequence number that the session assigns, starting at 1. Nodes leave it at 0.
     pub number: u64,
-    /// Since when this session knows of it, in microseconds of cluster time.
+    /// The cluster time at which the session first saw the alarm.
     pub since_us: u64,
 }
 
 impl Alarm {
-    /// What goes before its text. The console's own comparisons get no prefix, because their node may be intact.
+    /// Returns the display prefix that names the reporting node. Alarms raised by the console have
+    /// no prefix, because their node may be healthy.
     #[must_use]
     pub fn prefix(&self) -> String {
         match self.kind {
@@ -150,47 +148,45 @@ impl Alarm {
     }
 }
 
-/// One directed link with what is done to it.
+/// An active fault rule and the links to which it applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkState {
-    /// The link, or the links, in their direction.
     pub links: Links,
-    /// What happens to messages there.
     pub rule: LinkRule,
 }
 
-/// The load that the cluster puts on itself.
+/// The state of the built-in load generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadView {
-    /// Wanted, a second of cluster time.
+    /// The target number of commands per second of cluster time.
     pub per_second: u32,
-    /// Microseconds of cluster time that are left.
+    /// The cluster time until the load stops.
     pub left_us: Option<u64>,
 }
 
-/// What clients saw, over all of this run.
+/// Client request statistics since the session began.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ClientsView {
     /// Commands that were applied.
     pub applied: u64,
     /// Commands that certainly had no effect.
     pub not_applied: u64,
-    /// Commands of which it is not known whether they were applied.
+    /// Commands whose outcome is unknown.
     pub unknown: u64,
     /// Reads that were answered.
     pub reads: u64,
-    /// Waiting for their outcome.
+    /// Requests that are still pending.
     pub waiting: u64,
-    /// Writes applied a second of cluster time, lately.
+    /// The recent number of writes applied per second of cluster time.
     pub applied_per_second: f32,
-    /// From submit to answer, in cluster time.
+    /// The request latency, in cluster time.
     pub latency: Latency,
 }
 
 /// The whole cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterView {
-    /// Rises with each view.
+    /// A counter that increases with each published view.
     pub version: u64,
     /// Name shown in the header.
     pub name: String,
@@ -200,55 +196,55 @@ pub struct ClusterView {
     pub now_us: u64,
     /// Real time since the start in microseconds.
     pub real_us: u64,
-    /// What the clock of this machine says: microseconds since 1970; 0 where nobody looked.
+    /// The local Unix time, or 0 if unknown.
     pub unix_us: u64,
     /// How fast cluster time runs.
     pub pace: Pace,
-    /// The clock stands still.
+    /// Whether the cluster's clock is stopped.
     pub stopped: bool,
     /// The seed of this run.
     pub seed: u64,
-    /// Which branch of a simulation this is; empty elsewhere.
+    /// The name of the simulation branch, or empty if the cluster is not simulated.
     #[serde(skip)]
     pub branch: String,
-    /// All members, by id.
+    /// All members, sorted by ID.
     pub nodes: Vec<NodeView>,
-    /// Who of them votes, by the newest configuration that is known.
+    /// The newest known membership configuration.
     pub members: Configuration,
-    /// Faults in force, the oldest first.
+    /// The active injected faults, oldest first.
     pub faults: Vec<ActiveFault>,
-    /// Directed links on which something is done to messages.
+    /// The active fault rules on network links.
     pub links: Vec<LinkState>,
-    /// The load, if any.
+    /// The state of the load generator, if it is running.
     pub load: Option<LoadView>,
     /// Outcomes and latencies of this session's clients.
     pub clients: ClientsView,
-    /// Where the data is, and whether it stays.
+    /// The data directory for display, with a remark if it is temporary.
     pub data_dir: String,
-    /// Events and other details that this session was too slow for.
+    /// The number of events and other details dropped because the session fell behind.
     pub dropped_details: u64,
-    /// What nodes found wrong.
+    /// The problems that nodes currently report.
     pub alarms: Vec<Alarm>,
-    /// Whether the rules of Raft hold, as far as this session sees.
+    /// The results of the session's Raft safety checks.
     pub safety: SafetyView,
-    /// The session that sees this.
+    /// The state of the session that produced this view.
     pub session: SessionView,
-    /// What it saw before.
+    /// The history that the session has recorded so far.
     #[serde(skip)]
     pub past: Arc<Past>,
-    /// Its forecasts, and what came of it.
+    /// The session's forecasts and their results.
     #[serde(skip)]
     pub forecast_log: Arc<ForecastLog>,
 }
 
-/// What a session is, and what it may do.
+/// A session's hosting mode and permissions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionView {
     /// Where the nodes run.
     pub hosting: Hosting,
-    /// What it may do now.
+    /// The session's current permissions.
     pub mode: SessionMode,
-    /// The most that it can be armed for.
+    /// The highest access level for which the session can be armed.
     pub may: operation::Access,
     /// The cluster was created with fault injection allowed; each node can still refuse it.
     pub chaos_allowed: bool,
@@ -256,12 +252,12 @@ pub struct SessionView {
     pub chaos: bool,
     /// Events name the keys of commands and hide the values.
     pub values_masked: bool,
-    /// Bytes a second between the session and all nodes; `None` where nothing goes over a network.
+    /// The console's traffic with all nodes, or `None` if it uses no network.
     pub console_bytes_per_second: Option<u64>,
 }
 
 impl SessionView {
-    /// Why it cannot be armed for this, and what would help; `None`: it can.
+    /// Returns an error message if the session cannot be armed for `access`.
     #[must_use]
     pub fn unarmable(&self, access: operation::Access) -> Option<String> {
         if access == operation::Access::Chaos && !self.chaos {
@@ -288,7 +284,7 @@ impl Default for SessionView {
     }
 }
 
-/// A cluster of which nothing is known.
+/// The default view has no nodes and an unknown membership.
 impl Default for ClusterView {
     fn default() -> Self {
         Self {
@@ -320,10 +316,11 @@ impl Default for ClusterView {
 }
 
 impl ClusterView {
-    /// What the clock of this machine said at a moment of cluster time, in microseconds since 1970.
+    /// Converts a cluster time to the local Unix time.
     #[must_use]
     pub fn unix_us_at(&self, at_us: u64) -> Option<u64> {
-        // The pace may have changed since, or the clock have stood still: the last that was known before counts.
+        // The clock may have been stopped or changed speed, so extrapolate from the preceding
+        // sample.
         let moments = &self.past.moments;
         let after = moments.partition_point(|moment| moment.at_us <= at_us);
         let known = after.checked_sub(1).and_then(|place| moments.get(place)).filter(|_| after < moments.len());
@@ -333,14 +330,13 @@ impl ClusterView {
         (unix_us > 0).then(|| u64::try_from(i128::from(unix_us) + real_us).ok()).flatten()
     }
 
-    /// The node with this id.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// Running nodes that call themselves leader, newest term first. More than one is possible for a while: the older
-    /// ones are stale and cannot commit.
+    /// Running nodes that call themselves leader, newest term first. More than one is possible for
+    /// a while: the older ones are stale and cannot commit.
     #[must_use]
     pub fn self_declared_leaders(&self) -> Vec<&NodeView> {
         let mut leaders: Vec<_> = self.nodes.iter().filter(|node| node.is_leader()).collect();
@@ -348,13 +344,14 @@ impl ClusterView {
         leaders
     }
 
-    /// The leader of the newest term, if it runs.
+    /// Returns the running leader with the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<&NodeView> {
         self.self_declared_leaders().first().copied()
     }
 
-    /// The leader and its term, as its followers report them, when the console cannot reach the leader itself.
+    /// The leader and its term, as its followers report them, when the console cannot reach the
+    /// leader itself.
     #[must_use]
     pub fn unreachable_leader(&self) -> Option<(NodeId, Option<Term>)> {
         let followed = |node: &NodeView| {
@@ -375,7 +372,7 @@ impl ClusterView {
         self.leader().map(|leader| (leader.id, leader.term)).or_else(|| self.unreachable_leader())
     }
 
-    /// Whether the members are polled from outside: they report no entries, messages or timers.
+    /// Whether the members are polled through an API, which exposes no entries, messages or timers.
     #[must_use]
     pub fn is_polled(&self) -> bool {
         self.nodes.iter().any(|node| node.vitals.polling.is_some())
@@ -387,7 +384,7 @@ impl ClusterView {
         !self.members.voters().is_empty()
     }
 
-    /// Replaces the names and native ids of members in a command line by the numbers that the grammar reads.
+    /// Replaces member names and engine IDs in a command line with numeric node IDs for the parser.
     #[must_use]
     pub fn with_node_numbers(&self, line: &str) -> String {
         let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
@@ -400,7 +397,7 @@ impl ClusterView {
         let mut out = String::new();
         for part in line.split_inclusive(is_separator) {
             let word = part.trim_end_matches(is_separator);
-            // The first word is the command, and these words have a meaning of their own.
+            // Never replace the command name or a keyword, even if a member has the same name.
             let is_keyword = out.trim().is_empty() || ["leader", "all", "entry"].contains(&word);
             match number(word).filter(|_| !is_keyword) {
                 Some(number) => out.push_str(&part.replacen(word, &number.to_string(), 1)),
@@ -410,7 +407,7 @@ impl ClusterView {
         out
     }
 
-    /// The most specific alarm that says that the members hold different data.
+    /// Returns the most specific alarm about diverged or corrupt data.
     #[must_use]
     pub fn data_alarm(&self) -> Option<&Alarm> {
         let kinds =
@@ -418,7 +415,7 @@ impl ClusterView {
         kinds.iter().find_map(|kind| self.alarms.iter().find(|alarm| alarm.kind == *kind))
     }
 
-    /// The alarms with one for each cause: several nodes often report the same problem.
+    /// Returns one alarm per cause, because several nodes often report the same problem.
     #[must_use]
     pub fn distinct_alarms(&self) -> Vec<&Alarm> {
         let mut distinct: Vec<&Alarm> = Vec::new();
@@ -434,7 +431,7 @@ impl ClusterView {
         distinct
     }
 
-    /// How many running nodes believe in `leader` in its term, itself included.
+    /// Counts the running nodes that recognize `leader` in its term, including the leader itself.
     #[must_use]
     pub fn believers(&self, leader: &NodeView) -> usize {
         let believes = |node: &&NodeView| {
@@ -445,59 +442,59 @@ impl ClusterView {
         self.nodes.iter().filter(believes).count()
     }
 
-    /// How far behind somebody is who reads from this node: committed entries that it has not applied. `None` where that is
-    /// not known: nobody leads, or one of the two is not heard.
+    /// Returns the number of committed entries that a node has not applied. Returns `None` without
+    /// current information about both the node and a leader.
     #[must_use]
     pub fn lag(&self, node: &NodeView) -> Option<u64> {
         let leader = self.leader().filter(|leader| !leader.is_stale())?;
         let is_heard = match node.run_state {
             RunState::Running => !node.is_stale(),
-            // It has what it had.
+            // A stopped node cannot advance, so its last report is still accurate.
             RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. } => true,
             RunState::Connecting | RunState::Starting | RunState::Unreachable { .. } => false,
         };
         Some(leader.commit?.0.saturating_sub(node.applied.filter(|_| is_heard)?.0))
     }
 
-    /// How many nodes run.
+    /// Returns the number of running nodes.
     #[must_use]
     pub fn running(&self) -> usize {
         self.nodes.iter().filter(|node| node.is_running()).count()
     }
 
-    /// How many voters make a majority; while voters change, of those after the change.
+    /// Returns the quorum size. In a joint configuration, this is the quorum of the new voters.
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.members.majority()
     }
 
-    /// What is done to messages from `from` to `to`.
+    /// Returns the fault rules that apply to messages from `from` to `to`.
     pub fn rules_on(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkRule> + '_ {
         self.links.iter().filter(move |link| link.links.covers(from, to)).map(|link| link.rule)
     }
 }
 
-/// What was seen since the session began.
+/// The cluster history that a session has recorded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Past {
-    /// Who led, the oldest first.
+    /// The observed leaders, oldest first.
     pub leaders: Vec<PastLeader>,
-    /// When writes did not go through as usual, the oldest first.
+    /// The observed write outages, oldest first.
     pub interruptions: Vec<Interruption>,
-    /// The most entries that nodes lacked since they fell behind.
+    /// The peak lag of each node that is currently behind.
     pub lags: Vec<PastLag>,
-    /// What was before the session.
+    /// The journal events from before the session.
     pub before: Arc<Before>,
-    /// How it went, the oldest first: seconds that are over.
+    /// The completed one-second timeline samples, oldest first.
     pub moments: Arc<VecDeque<PastMoment>>,
-    /// The second that is under way.
+    /// The timeline sample for the current second.
     pub now: Option<PastMoment>,
-    /// What was in force or did not run, in the order in which it began.
+    /// The injected faults and node outages, ordered by start time.
     pub faults: Vec<PastFault>,
 }
 
 impl Past {
-    /// What of it was known at a moment.
+    /// Returns the history as it was known at `now_us`.
     #[must_use]
     pub fn until(&self, now_us: u64) -> Self {
         let is_over = |at_us: &u64| *at_us <= now_us;
@@ -522,22 +519,23 @@ impl Past {
     }
 }
 
-/// A time in which writes did not go through as usual.
+/// A period in which writes were slow or stalled.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Interruption {
     pub began_us: u64,
-    /// When a node first asked for votes, if it came to that.
+    /// The time at which a node first requested votes, if there was an election.
     pub noticed_us: Option<u64>,
-    /// When the leader was elected under which writes went on, if there was an election.
+    /// The time at which the leader that ended the outage was elected, if there was an election.
     pub elected_us: Option<u64>,
-    /// When writes went through again; `None`: they do not yet.
+    /// The time at which writes resumed, or `None` during the outage.
     pub ended_us: Option<u64>,
-    /// The cluster at the moment that tells most about the reason.
+    /// The cluster view that best shows the cause of the outage.
     pub seen: Arc<ClusterView>,
 }
 
 impl Interruption {
-    /// How long it took, and what took how long; until `now_us` if it is not over.
+    /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
+    /// `now_us`.
     #[must_use]
     pub fn outage(&self, now_us: u64) -> OutageParts {
         let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
@@ -550,5 +548,5 @@ impl Interruption {
     }
 }
 
-/// Most members of a cluster that a console looks at.
+/// The maximum number of members that a console monitors.
 pub const MEMBERS_MAX: usize = 64;

@@ -1,7 +1,4 @@
-//! What an operator can ask of a cluster, and what he gets for an answer.
-//!
-//! Kept true: each operation gets exactly one answer, in words that say what now holds or what to try.
-//! Not here: how it is written down (`grammar/`), who carries it out (`session/`).
+//! The operations that an operator can request. Each operation receives exactly one response.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,45 +14,46 @@ use crate::raft::{Index, NodeId};
 pub use crate::transport::clock::ClockRate;
 pub use crate::transport::faults::{LinkRule, Links};
 
-/// A delay of a disk on which no write ends.
+/// The disk delay value that blocks writes indefinitely.
 pub const STALLED_US: u64 = u64::MAX;
 
-/// Tells the answers of one session apart.
+/// Matches a response to its request within a session.
 pub type OperationId = u64;
 
-/// An operation on its way.
+/// An operation submitted to a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Chosen by the operator, unique in the session.
+    /// An ID chosen by the caller, unique within the session.
     pub id: OperationId,
     pub operation: Operation,
-    /// How long a command or a read may take, in real time; `None`: as long as the session's clients wait.
+    /// The real-time timeout for a command or read. `None` selects the session's default.
     pub within: Option<Duration>,
 }
 
 impl Request {
-    /// An operation that takes as long as it takes.
+    /// Creates a request with the default timeout.
     #[must_use]
     pub const fn new(id: OperationId, operation: Operation) -> Self {
         Self { id, operation, within: None }
     }
 }
 
-/// How fresh a read is.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Level {
-    /// Nothing that was acknowledged before it began is missing (thesis 6.4).
+    /// The read sees every write that was acknowledged before the read began (thesis 6.4).
     #[default]
     Linearizable,
-    /// What the node that is asked has applied, however old; needs no leader and no majority.
+    /// The read returns one node's possibly stale state, and needs no leader or quorum.
     Local,
-    /// Linearizable as long as the clocks of all members run nearly equally fast: a leader that a majority has just answered
-    /// does not ask it again (thesis 6.4.1). Where the cluster does not allow that, it is the same as `Linearizable`.
+    /// The leader skips the quorum check while it holds a lease (thesis 6.4.1). This is
+    /// linearizable as long as clock drift is small. Clusters without leases fall back to
+    /// `Linearizable`.
     Lease,
 }
 
 impl Level {
-    /// As it is written.
+    /// Returns the keyword used in commands.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -79,12 +77,13 @@ impl std::str::FromStr for Level {
     }
 }
 
-/// Cluster time over real time: `1/5` is slowed five times, `1/1` is real.
+/// The ratio of cluster time to real time. For example, `1/5` runs five times slower than real
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pace {
-    /// Cluster time …
+    /// The numerator: the amount of cluster time that passes.
     pub cluster: u32,
-    /// … for so much real time.
+    /// The denominator: the amount of real time that passes.
     pub real: u32,
 }
 
@@ -96,7 +95,7 @@ impl Pace {
 
     /// Cluster time runs like real time.
     pub const REAL: Self = Self { cluster: 1, real: 1 };
-    /// The default for people: elections can be followed by eye.
+    /// The interactive default, which is slow enough to watch an election.
     pub const PEOPLE: Self = Self { cluster: 1, real: 5 };
 }
 
@@ -106,7 +105,7 @@ impl fmt::Display for Pace {
     }
 }
 
-/// A file of a node's store that can be damaged.
+/// A storage file that fault injection can corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoredFile {
     Log,
@@ -115,7 +114,7 @@ pub enum StoredFile {
 }
 
 impl StoredFile {
-    /// As it is written.
+    /// Returns the keyword used in commands.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -125,16 +124,16 @@ impl StoredFile {
     }
 }
 
-/// What `wait` waits for.
+/// A condition for the `wait` operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// A node leads that a majority believes in.
+    /// A majority recognizes the same leader.
     Leader,
-    /// A leader is known, every running node has its last entry, and has applied and committed alike.
+    /// There is a leader, and every running node has committed and applied its last entry.
     Converged,
     /// This node has applied at least this index.
     Applied { node: NodeId, index: Index },
-    /// This node does not run (crashed or halted).
+    /// The node has crashed or halted.
     Down(NodeId),
 }
 
@@ -149,39 +148,40 @@ impl fmt::Display for Condition {
     }
 }
 
-/// A change of the members (paper §6).
+/// A membership change (paper §6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberOperation {
-    /// Take a new node in: it gets the log, and votes once it has it.
+    /// Add a node, which becomes a voter once it has caught up.
     Add {
-        /// Its id, which no member has had before.
+        /// The new node's ID, which must never have been used before.
         node: NodeId,
-        /// Where its peers reach it; a cluster that starts its nodes itself knows.
+        /// The new node's Raft address. It is optional if the console starts the nodes.
         address: Option<String>,
-        /// It gets the log and never votes.
+        /// Whether the node stays a learner instead of becoming a voter.
         learner: bool,
     },
-    /// Let a learner vote.
+    /// Make a learner a voter.
     Promote(NodeId),
     /// Make a voter a learner.
     Demote(NodeId),
-    /// Remove a member for good.
+    /// Remove a member permanently.
     Remove(NodeId),
-    /// Take a new node in, and remove another one in the same step.
+    /// Add a new node and remove another in the same step.
     Replace {
         old: NodeId,
         new: NodeId,
-        /// See [`Self::Add`].
+        /// The new node's Raft address. It is optional if the console starts the nodes.
         address: Option<String>,
     },
-    /// Tell the peers of a member that it is somewhere else now.
+    /// Change a member's Raft address.
     Move { node: NodeId, address: String },
-    /// The same, even if too few voters seem to run: a console may not reach all that do.
+    /// Apply a change even if too few voters seem to be running, since the console may not reach
+    /// them all.
     Forced(Box<Self>),
 }
 
 impl fmt::Display for MemberOperation {
-    /// As the grammar has it.
+    /// Formats the change in command syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = |address: &Option<String>| address.as_ref().map_or_else(String::new, |address| format!(" {address}"));
         match self {
@@ -198,109 +198,109 @@ impl fmt::Display for MemberOperation {
     }
 }
 
-/// What an operator can ask for.
+/// An action that an operator can request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Replicate a command of the machine; answered when it is applied.
+    /// Replicate a state machine command, and respond once it is applied.
     Submit {
-        /// Bytes for the machine.
+        /// The encoded state machine command.
         command: Bytes,
-        /// Ask this node, and do not go on to the leader.
+        /// The only node to contact. Redirects to the leader are not followed.
         via: Option<NodeId>,
     },
-    /// Read from the machine.
+    /// Query the state machine.
     Read {
-        /// Bytes for the machine.
+        /// The encoded state machine query.
         query: Bytes,
-        /// Ask this node (for a linearizable read a follower asks the leader for the index); otherwise the leader, or
-        /// for a local read whoever runs.
+        /// The node to query. The default is the leader, or any running node for a local read. A
+        /// follower serves a linearizable read by requesting the read index from the leader.
         via: Option<NodeId>,
         level: Level,
     },
     /// Stop a node as if its process were killed.
     Crash(Target),
-    /// Freeze a node where it stands, as a stopped process: its timers fire late.
+    /// Suspend a node's process. Its timers fire late after it resumes.
     Pause(Target),
-    /// Let a paused node go on.
+    /// Resume a paused node.
     Unpause(Target),
-    /// Start a node that does not run.
+    /// Start a stopped node.
     Restart(Target),
     /// Cut every link of a node.
     Isolate(Target),
-    /// Cut every link between the groups; nodes named in none are alone.
+    /// Cut every link between the groups. Nodes in no group are isolated.
     Partition(Vec<Vec<NodeId>>),
-    /// Change what links do.
+    /// Apply a fault rule to network links.
     Link {
         links: Links,
         rule: LinkRule,
     },
-    /// Take all network faults away.
+    /// Remove all injected faults.
     Heal,
-    /// Take the faults of some links away.
+    /// Remove the faults on the given links.
     HealLinks(Links),
-    /// Delay each write of a node's disk; zero takes the fault away.
+    /// Delay each write to a node's disk. A delay of zero removes the fault.
     SlowDisk {
         node: Target,
-        /// Microseconds of cluster time; [`STALLED_US`]: until the fault ends.
+        /// The delay in cluster time. [`STALLED_US`] blocks writes until the fault ends.
         delay_us: u64,
     },
     /// Leave no space on a node's disk: the node halts at its next write.
     FillDisk(Target),
     /// Make the next write of a node's disk fail: the node halts.
     FailDisk(Target),
-    /// Let the clock of a node run faster or slower than those of the others; [`ClockRate::NORMAL`] takes the fault away.
+    /// Speed up or slow down a node's clock. [`ClockRate::NORMAL`] removes the fault.
     SkewClock {
         node: Target,
         rate: ClockRate,
     },
-    /// Flip a byte in a file of a node that does not run. It must notice that when it starts.
+    /// Flip a byte in a stopped node's file. The node must detect the corruption when it starts.
     FlipByte {
         node: NodeId,
         file: StoredFile,
     },
-    /// Let this node lead, or whoever is best prepared.
+    /// Transfer leadership to the given node, or else to the most up-to-date one.
     Transfer(Option<NodeId>),
     Members(MemberOperation),
-    /// Submit commands by itself.
+    /// Start the load generator.
     Load {
-        /// A second of cluster time.
+        /// The number of commands per second of cluster time.
         per_second: u32,
-        /// Microseconds of cluster time; `None`: until [`Operation::LoadStop`].
+        /// The duration in cluster time, or `None` to run until [`Operation::LoadStop`].
         duration_us: Option<u64>,
     },
     LoadStop,
-    /// Answered when a condition holds, or when the time-out (microseconds of real time) is over.
+    /// Wait until a condition is met or the timeout expires.
     Wait {
         condition: Condition,
-        /// How long at most.
+        /// The timeout, in real time.
         timeout_us: u64,
     },
     Status,
-    /// Why something is as it is; answered with a sentence.
+    /// Request a diagnosis.
     Why(Topic),
-    /// Stop the cluster's clock: nothing moves, no timer runs.
+    /// Stop the cluster's clock, and with it all messages and timers.
     Stop,
-    /// Let the clock run again.
+    /// Resume the cluster's clock.
     Resume,
-    /// Run slower or faster.
+    /// Change the speed of the cluster's clock.
     Pace(Pace),
-    /// Ask for the right to change an attached cluster, for a while.
+    /// Request temporary permission to change an attached cluster.
     Arm {
         access: Access,
-        /// How long, in microseconds of real time; then the console only watches again.
+        /// The real time after which the console becomes read-only again.
         duration_us: u64,
-        /// Why; kept in the audit log of every node.
+        /// The operator's reason, which every node records in its audit log.
         reason: String,
     },
-    /// Give that right back.
+    /// Return the session to read-only mode.
     Disarm,
-    /// Something that only a simulated cluster can do.
+    /// An operation that only simulated clusters support.
     Simulation(SimulationOperation),
-    /// Stop all nodes and end.
+    /// End the session and stop the nodes that it started.
     Quit,
 }
 
-/// What somebody may do with a cluster that runs elsewhere; each level may do what those before it may.
+/// An access level for a remote cluster. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Access {
     Viewer,
@@ -309,7 +309,7 @@ pub enum Access {
 }
 
 impl Access {
-    /// Its name in token files, on the command line and on the screen.
+    /// Returns the name used in token files, on the command line and on screen.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -326,11 +326,11 @@ impl fmt::Display for Access {
     }
 }
 
-/// Whether something can be done.
+/// Whether a feature is supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Can {
     Yes,
-    /// It cannot; a short sentence says why, and what would help.
+    /// The feature is unsupported, with a short explanation for the user.
     No(&'static str),
 }
 
@@ -341,31 +341,32 @@ impl Can {
     }
 }
 
-/// What a way of holding a cluster can do; a key whose capability is missing is dimmed with the reason.
+/// The operations that a cluster supports. The dashboard dims the keys of unsupported operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     pub crash: Can,
-    /// Start nodes that do not run.
+    /// Support for starting stopped nodes.
     pub restart: Can,
-    /// Freeze single nodes and let them go on.
+    /// Support for pausing and resuming individual nodes.
     pub pause: Can,
-    /// Change what links do.
+    /// Support for network faults.
     pub links: Can,
     pub clock: Can,
-    /// Run slower or faster.
+    /// Support for changing the speed of the cluster's clock.
     pub pace: Can,
-    /// Slow or fail disks, and let the clocks of single nodes run wrong.
+    /// Support for disk faults and clock skew.
     pub disks: Can,
-    /// Damage the files of a node that does not run.
+    /// Support for corrupting the files of a stopped node.
     pub files: Can,
-    /// Arm and disarm; a console that needs none may do everything at once.
+    /// Support for arming and disarming the session.
     pub arm: Can,
-    /// Go back in time, and hold single messages.
+    /// Support for rewinding time and holding individual messages.
     pub simulation: Can,
-    /// Submit commands and read.
+    /// Support for client commands and reads.
     pub clients: Can,
-    /// Move the leader and change the members.
+    /// Support for leadership transfers and membership changes.
     pub admin: Can,
-    /// The cluster is the session's own: nothing needs arming, nobody else changes it, and faults stay until they are healed.
+    /// Whether the session owns the cluster exclusively. It then needs no arming, and faults never
+    /// expire.
     pub is_own: bool,
 }

@@ -1,4 +1,4 @@
-//! What a node reports about itself and its surroundings.
+//! The state and the environment measurements that a native node reports.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,40 +8,39 @@ use crate::raft::{NodeId, Ticks};
 use crate::transport::Dropped;
 use crate::transport::probes::LinkMeasurements;
 
-/// Whether a node runs.
+/// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunState {
-    /// It is being reached for the first time.
+    /// The console is connecting to the node for the first time.
     Connecting,
-    /// It is opening its store.
+    /// The node is opening its storage.
     Starting,
     Running,
-    /// It is frozen where it stands, on purpose.
+    /// The node was paused deliberately.
     Paused,
-    /// Its process has ended without having been asked to end: crashed on purpose, or found dead, at this real time
-    /// since the start, in microseconds.
+    /// The node's process ended without a clean shutdown, through an injected or a real crash.
     Crashed {
-        /// Real time since the session began, in microseconds.
+        /// The time of the crash, in real time since the session began.
         at_us: u64,
     },
-    /// It stopped itself; a sentence says why and what to do.
+    /// The node stopped itself after a fatal error.
     Halted {
-        /// A sentence: why, and what to do.
+        /// A description of the error and how to fix it.
         why: String,
     },
-    /// Nothing is heard of it; whether it runs cannot be known from here.
+    /// The node does not respond, and may or may not be running.
     Unreachable {
-        /// Since when, real time since the start, in microseconds.
+        /// The time at which contact was lost, in real time since the session began.
         since_us: u64,
-        /// What went wrong when it was asked last.
+        /// The most recent connection error.
         why: String,
     },
-    /// Its process responds, but takes no part in Raft until it is unsealed.
+    /// The node responds, but does not participate in Raft until it is unsealed.
     Sealed,
 }
 
 impl RunState {
-    /// Its word, in output for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -57,64 +56,65 @@ impl RunState {
     }
 }
 
-/// What a node of this program reports of itself.
+/// The detailed report of a native raft-tui node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OwnReport {
-    /// The state of its Raft core.
+    /// The state of the node's Raft core.
     pub status: Status,
     /// Ticks between two heartbeats of a leader.
     pub heartbeat_ticks: Ticks,
-    /// Its shortest election timeout; the longest is nearly twice as long.
+    /// The shortest election timeout. The longest is nearly twice as long.
     pub election_timeout_ticks: Ticks,
-    /// What it has measured since it started.
+    /// The node's metrics since it started.
     pub metrics: Metrics,
-    /// What its store repaired when it was opened; sentences.
+    /// Descriptions of the repairs made when the node opened its storage.
     pub notes: Vec<String>,
-    /// What its connections have counted since it started.
+    /// The node's network counters since it started.
     pub traffic: Option<Traffic>,
-    /// What it tells of its log, to be compared with others.
+    /// Log hashes and acknowledgments, which the safety checks compare across nodes.
     pub facts: LogFacts,
 }
 
-/// What a node has measured around it. Nodes of earlier releases do not tell it.
+/// A node's measurements of its links, disk and certificates. Older releases do not report them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Surroundings {
-    /// The links between it and each peer; none where the network or the peer has no probes.
+    /// The measurements of the link to each peer that supports probes.
     pub links: Vec<LinkMeasurements>,
     pub disk: Option<DiskSpace>,
-    /// Days until the first of its certificates ends, its CA's too; negative afterwards. `None` without TLS.
+    /// The days until the node's or its CA's certificate expires. Negative after expiry, and `None`
+    /// without TLS.
     pub certificate_days: Option<i64>,
-    /// Whether it answers lease reads without asking a majority when it leads.
+    /// Whether the node serves lease reads without a quorum check while it is the leader.
     pub lease_reads: bool,
 }
 
-/// The disk on which a node has its folder.
+/// The size of the file system that holds a node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
-    /// What the node may still write.
+    /// The space available to the node.
     pub free_bytes: u64,
     pub total_bytes: u64,
 }
 
-/// What a node's place in the network has counted.
+/// A node's network counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     /// Traffic with each other member.
     pub peers: Vec<PeerTraffic>,
-    /// Connections that had to go before their handshake was over, because too many came.
+    /// The connections closed during their handshake because too many were pending.
     pub turned_away: u64,
-    /// Connections on which something else came than a node says; in one process, messages that arrived damaged.
+    /// The connections that sent invalid data. In-process clusters count corrupt messages instead.
     pub malformed: u64,
 }
 
-/// What went between a node and one of its peers.
+/// The traffic between a node and one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerTraffic {
     pub id: NodeId,
-    /// Bytes received and sent; `None` where no bytes travel.
+    /// The bytes received and sent, or `None` if the transport does not serialize messages.
     pub bytes: Option<(u64, u64)>,
-    /// Messages of the peer that have reached this node.
+    /// The number of messages received from the peer.
     pub received: u64,
-    /// Messages that did not arrive.
+    /// The number of dropped messages, by reason.
     pub dropped: Dropped,
 }

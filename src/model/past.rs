@@ -1,13 +1,11 @@
-//! What a session saw of a cluster before now, as plain data.
-//!
-//! Kept true: bounded; times are the session's cluster time, in microseconds.
-//! Not here: who keeps it (`insight/history.rs`).
+//! The data types of a session's history. Times are the session's cluster time unless stated
+//! otherwise.
 
 use super::event::ClusterEvent;
 use crate::node::meters::Latency;
 use crate::raft::{NodeId, Term};
 
-/// Whether writes went through, in a word.
+/// A cluster's write status, without details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VerdictWord {
     Ok,
@@ -18,7 +16,7 @@ pub enum VerdictWord {
 }
 
 impl VerdictWord {
-    /// In output for people and programs.
+    /// Returns the name used in text and JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -31,26 +29,26 @@ impl VerdictWord {
     }
 }
 
-/// How it went for about a second, from `at_us` to the next.
+/// A timeline sample that covers about one second, starting at `at_us`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PastMoment {
     pub at_us: u64,
-    /// The time of day then: microseconds since 1970.
+    /// The Unix time at the start of the sample.
     pub unix_us: u64,
-    /// The worst that was seen.
+    /// The worst write status during the sample.
     pub writes: VerdictWord,
-    /// The newest term.
+    /// The highest term during the sample.
     pub term: Option<Term>,
-    /// Who led last; `None`: nobody did.
+    /// The last leader during the sample, if there was one.
     pub leader: Option<NodeId>,
-    /// Commands applied a second, whoever sent them; `None` where that is not known.
+    /// The commands applied per second across all clients, if known.
     pub per_second: Option<f32>,
-    /// From the proposal to the applied command; the slowest that was seen.
+    /// The highest latency from proposal to apply during the sample.
     pub latency: Latency,
 }
 
 impl PastMoment {
-    /// This one and a later one as one.
+    /// Merges a later sample into this one.
     #[must_use]
     pub fn joined(self, later: &Self) -> Self {
         let is_as_good = |word: VerdictWord| word <= VerdictWord::Idle;
@@ -71,56 +69,56 @@ impl PastMoment {
     }
 }
 
-/// A fault that was in force, or a node that did not run.
+/// The time span of an injected fault or a node outage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastFault {
-    /// In the grammar's words, or `n3 crashed`.
+    /// The fault's command, or a node state such as `n3 crashed`.
     pub text: String,
     pub began_us: u64,
-    /// `None`: it goes on.
+    /// The end time, or `None` while the fault is active.
     pub ended_us: Option<u64>,
 }
 
-/// What the journals of the nodes say of the time before the session.
+/// The events from before the session, merged from the nodes' journals.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Before {
-    /// The oldest first.
+    /// The journal events, oldest first.
     pub events: Vec<EarlierEvent>,
-    /// Nodes whose journal is in it.
+    /// The nodes whose journals are included.
     pub known: Vec<NodeId>,
-    /// Nodes that keep no journal, or run a version that had none: what they went through is not known.
+    /// The nodes that keep no journal or run a version without journals.
     pub unknown: Vec<NodeId>,
-    /// Events that the journals lost, and lines that could not be read.
+    /// The number of journal events that were lost or unreadable.
     pub missing: u64,
 }
 
-/// Something that happened before the session.
+/// A journal event from before the session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierEvent {
-    /// So long before the session began, in microseconds.
+    /// The time between the event and the start of the session.
     pub since_us: u64,
-    /// By the clock of the session's machine: microseconds since 1970.
+    /// The Unix time of the event, by the local clock.
     pub unix_us: u64,
-    /// A run of its node ended with it.
+    /// Whether this was the last event before the node stopped.
     pub last: bool,
-    /// In cluster time of its node.
+    /// The event, timestamped in its node's cluster time.
     pub happened: ClusterEvent,
 }
 
-/// A node that led.
+/// The observed leader of one term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PastLeader {
     pub term: Term,
     pub leader: NodeId,
-    /// When it was first seen to lead.
+    /// The time at which the node was first seen as leader.
     pub since_us: u64,
 }
 
-/// How far behind a node was.
+/// A node's peak replication lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PastLag {
     pub node: NodeId,
     pub at_us: u64,
-    /// Entries that it lacked.
+    /// The number of entries that the node lacked.
     pub entries: u64,
 }

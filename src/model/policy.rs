@@ -1,11 +1,9 @@
-//! Who may do what, for operations of a session and for requests to one node. Pure.
+//! Defines the permissions that each operation requires.
 //!
-//! An operation takes an access, which a token proves, and most changes also take a session that was armed for them, with
-//! a reason and a time box. Healing takes no arming: a session whose time is up must still be able to clean up. A node
-//! asks for less: programs that submit commands are not people at a screen.
-//!
-//! Kept true: what is not in these tables cannot be done by a console; a session never does more than its connection may.
-//! Not here: how access is proved (`tokens.rs`), bounds of connections (`server/`).
+//! Every operation requires an access level, which a token grants. Most changes also require that
+//! the session is armed, with a reason and a time limit. Healing needs no arming, so that a session
+//! can clean up after its time expires. Nodes do not require arming from programs that submit
+//! commands. A session never has more access than its connection.
 
 use super::observation::{SessionMode, SessionView};
 use super::operation::{Access, Can, Capabilities, Operation};
@@ -16,15 +14,15 @@ use crate::util::text::sanitize_str;
 /// Longest time for which a session can be armed, in milliseconds.
 pub const ARM_MS_MAX: u64 = 60 * 60 * 1_000;
 
-/// Longest reason for it, in bytes.
+/// The maximum length of the reason given for arming a session.
 pub const REASON_BYTES_MAX: usize = 256;
 
-/// What an operation takes of a session.
+/// The permissions that an operation requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The access that its token must allow.
+    /// The access level that the session's token must grant.
     pub access: Access,
-    /// It must have been armed for that access.
+    /// Whether the session must also be armed.
     pub armed: bool,
 }
 
@@ -34,21 +32,21 @@ impl Policy {
     const FAULT: Self = Self { access: Access::Chaos, armed: true };
     const MEND: Self = Self { access: Access::Chaos, armed: false };
 
-    /// Whether a session may do it now.
+    /// Whether the session currently has the required permissions.
     #[must_use]
     pub fn is_met(self, session: &SessionView) -> bool {
         let has_access = session.mode == SessionMode::Own || session.may >= self.access;
         has_access && session.mode.allows(self.armed_for())
     }
 
-    /// What the session must be armed for; `Viewer`: nothing.
+    /// Returns the access level for which the session must be armed, or `Viewer` if it need not be.
     #[must_use]
     pub const fn armed_for(self) -> Access {
         if self.armed { self.access } else { Access::Viewer }
     }
 }
 
-/// What an operation takes.
+/// Returns the permissions that an operation requires.
 #[must_use]
 pub const fn of(operation: &Operation) -> Policy {
     match operation {
@@ -84,7 +82,7 @@ pub const fn of(operation: &Operation) -> Policy {
     }
 }
 
-/// Whether a session with these capabilities can do it at all.
+/// Whether a cluster with these capabilities supports the operation.
 #[must_use]
 pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
     match operation {
@@ -105,7 +103,7 @@ pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
         Operation::Simulation(_) => capabilities.simulation,
         Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { .. } => capabilities.clients,
         Operation::Transfer(_) | Operation::Members(_) => capabilities.admin,
-        // Where nothing needs arming, asking for it does no harm.
+        // A session that owns its cluster accepts `arm` as a harmless no-op.
         Operation::Arm { .. } if !capabilities.is_own => capabilities.arm,
         Operation::Arm { .. }
         | Operation::Disarm
@@ -117,17 +115,17 @@ pub const fn can(operation: &Operation, capabilities: &Capabilities) -> Can {
     }
 }
 
-/// What a session said that it was going to do.
+/// A session's temporary permission to change the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Armed {
     pub access: Access,
-    /// Until when, in milliseconds of the node's time.
+    /// The expiry time, by the node's clock.
     pub until_ms: u64,
-    /// Why, safe to show.
+    /// The operator's reason, sanitized for display.
     pub reason: String,
 }
 
-/// Whether faults can be injected into a node: it takes both keys.
+/// The two settings that must both be enabled for a node to accept injected faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChaosKeys {
     /// The cluster was bootstrapped with `--chaos`.
@@ -143,7 +141,7 @@ impl ChaosKeys {
     }
 }
 
-/// Arms a session, for no more than its connection may.
+/// Validates a request to arm a session. `access` must not exceed the connection's access level.
 pub fn arm(
     access: Access,
     duration_ms: u64,
@@ -170,14 +168,14 @@ pub fn arm(
     Ok(Armed { access, until_ms: now_ms.saturating_add(duration_ms), reason: sanitize_str(reason.trim()) })
 }
 
-/// Why a request is not allowed, and what to try.
+/// The reason why a request is not permitted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Forbidden {
-    /// The connection may not.
+    /// The connection's access level is too low.
     #[error("this requires {needed} access, but the connection has {has}: attach with a token for {needed}")]
     Access {
         needed: Access,
-        /// What the connection has.
+        /// The connection's access level.
         has: Access,
     },
     /// Fault injection is off.
@@ -186,16 +184,16 @@ pub enum Forbidden {
          --enable-chaos"
     )]
     ChaosDisabled,
-    /// The session has not said why.
+    /// The session is not armed.
     #[error("arm first and give a reason: `arm {} 15m REASON`", if *.needed == Access::Chaos { "drill" } else { "operate" })]
     NotArmed { needed: Access },
-    /// A time or a reason that cannot be.
+    /// The access level, duration or reason of an `arm` request is invalid.
     #[error("{0}")]
     Arm(String),
 }
 
 impl Forbidden {
-    /// Its kind, for programs.
+    /// Returns the machine-readable error code.
     #[must_use]
     pub const fn code(&self) -> RefusalCode {
         match self {

@@ -1,7 +1,6 @@
-//! The cluster as it would be after an operation, as far as that changes who runs and who reaches whom.
+//! Computes the run states, links and members that an operation would leave.
 //!
-//! Kept true: rules on links are combined as the network does it; nothing is said of what follows.
-//! Not here: what follows for leaders and writes (`insight/forecast.rs`), what it would take away (`impact.rs`).
+//! Link rules are combined as in the real network. Consequences such as elections are not modeled.
 
 use super::impact::{self, CUT};
 use super::member_plan::MemberPlan;
@@ -13,15 +12,16 @@ use super::target::Target;
 use crate::raft::{NodeId, Role};
 use crate::transport::faults::Rules;
 
-/// The cluster with its nodes, links and members as an operation would leave them; `None`: it changes none of them, or would be
-/// refused.
+/// Returns the cluster's state directly after an operation. Returns `None` if the operation affects
+/// no node, link or member, or would be refused.
 #[must_use]
 pub fn project(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     let mut then = changed(view, operation)?;
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
         forget_probes(&mut then, &impact::hit(view, *target));
     }
-    // A write that waits for an injected delay ends with that delay.
+    // Clear pending write ages caused by injected delays, because they end when the fault is
+    // healed.
     let delayed = view.faults.iter().filter(|fault| fault.disk_delay_us.is_some()).flat_map(|fault| &fault.nodes);
     for node in then.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
         node.vitals.unsynced_us = None;
@@ -99,7 +99,8 @@ fn changed(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     Some(then)
 }
 
-/// The silence of nodes that did not run says nothing about their links.
+/// Discards the link measurements of nodes that were stopped, since their silence is no link
+/// failure.
 fn forget_probes(then: &mut ClusterView, nodes: &[NodeId]) {
     for node in &mut then.nodes {
         let is_hit = nodes.contains(&node.id);
@@ -107,7 +108,7 @@ fn forget_probes(then: &mut ClusterView, nodes: &[NodeId]) {
     }
 }
 
-/// Changes the rules, each of a single link.
+/// Expands the fault rules to one per directed link, and applies `change` to that list.
 fn relink(then: &mut ClusterView, change: impl FnOnce(&mut Vec<(Links, LinkRule)>)) {
     let ids: Vec<NodeId> = then.nodes.iter().map(|node| node.id).collect();
     let single = |rules: &[(Links, LinkRule)]| {

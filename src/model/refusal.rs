@@ -1,7 +1,6 @@
-//! Why something is refused: a code that programs can rely on, and a sentence for people.
+//! Refusals, each with a machine-readable code and a message for the user.
 //!
-//! Kept true: a code never changes its meaning; new ones may come.
-//! Not here: what is refused when (`policy.rs`, `session/hub/`), the table for users (`docs/reference/formats.md`).
+//! New codes may be added, but an existing code never changes its meaning.
 
 use std::fmt;
 
@@ -10,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::node::ClientOutcome;
 use crate::raft::TransferError;
 
-/// What to do where nobody leads.
+/// The message for an operation that fails because there is no leader.
 pub const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
 
 /// The kind of a refusal.
@@ -19,9 +18,7 @@ pub const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for o
 pub enum RefusalCode {
     /// No member has this id.
     UnknownNode,
-    /// The node does not run.
     NotRunning,
-    /// The node runs already.
     AlreadyRunning,
     /// The node stopped itself.
     Halted,
@@ -30,36 +27,36 @@ pub enum RefusalCode {
     Unreachable,
     /// The session must be armed first.
     NotArmed,
-    /// The session's access does not allow it.
+    /// The session's access level is too low.
     AccessDenied,
     /// Faults cannot be injected into this cluster or node.
     ChaosDisabled,
-    /// The node is no longer as it was when this was decided.
+    /// The node's state has changed since the operation was planned.
     Changed,
-    /// This cluster cannot do it at all.
+    /// The cluster does not support the operation.
     Unsupported,
-    /// A number or a list is beyond its bounds.
+    /// A value or the length of a list is out of range.
     OutOfBounds,
     /// The request contradicts itself.
     Invalid,
-    /// It cannot be done now; for example, no node can take leadership over.
+    /// The operation is not possible yet, for example because no node can take over as leader.
     NotReady,
-    /// The node that was asked does not lead.
+    /// The contacted node is not the leader.
     NotLeader,
-    /// Too much waits on the node.
+    /// The node has too many pending requests.
     Busy,
-    /// It was not carried out, and never will be.
+    /// The request was not applied and never will be.
     NotApplied,
     /// The state machine refused the command, and changed nothing.
     Rejected,
-    /// It may take effect, or have done so.
+    /// The request may or may not take effect.
     Unknown,
-    /// The same, because nobody answered in time.
+    /// The request timed out and may or may not take effect.
     TimedOut,
 }
 
 impl RefusalCode {
-    /// All, in the order of the documentation.
+    /// All codes, in the order in which they are documented.
     pub const ALL: [Self; 20] = [
         Self::UnknownNode,
         Self::NotRunning,
@@ -83,7 +80,7 @@ impl RefusalCode {
         Self::TimedOut,
     ];
 
-    /// As programs read it.
+    /// Returns the name used in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -112,7 +109,7 @@ impl RefusalCode {
 }
 
 impl RefusalCode {
-    /// What it means, for the table in `docs/reference/formats.md`.
+    /// Returns the description for the table in `docs/reference/formats.md`.
     #[must_use]
     pub const fn meaning(self) -> &'static str {
         match self {
@@ -141,7 +138,7 @@ impl RefusalCode {
 }
 
 impl RefusalCode {
-    /// The kind of an outcome that a client did not want; `None` for one that it did.
+    /// Returns the code for a failed client request, or `None` if the request succeeded.
     #[must_use]
     pub const fn of_client(outcome: &ClientOutcome) -> Option<Self> {
         match outcome {
@@ -164,7 +161,7 @@ impl fmt::Display for RefusalCode {
 #[error("{why}")]
 pub struct Refused {
     pub code: RefusalCode,
-    /// Why, and what to try; one sentence.
+    /// The reason for the refusal and a suggested alternative.
     pub why: String,
 }
 
@@ -194,13 +191,14 @@ impl Refused {
         Self { code, why: why.into() }
     }
 
-    /// For an operation that was not confirmed, and may have taken effect or may still do so.
+    /// Creates the error for an unconfirmed operation, which may or may not take effect.
     #[must_use]
     pub fn unknown(why: impl Into<String>) -> Self {
         Self::new(RefusalCode::TimedOut, why)
     }
 
-    /// Whether the operation may take effect despite this. Such an outcome must never be shown as "refused".
+    /// Whether the operation may still take effect. Such an outcome must never be shown as
+    /// "refused".
     #[must_use]
     pub const fn may_take_effect(&self) -> bool {
         matches!(self.code, RefusalCode::Unknown | RefusalCode::TimedOut)

@@ -1,6 +1,4 @@
-//! What can be asked of a simulated cluster alone: its time goes back, and single messages wait.
-//!
-//! Not here: how it is written (`grammar/simulation.rs`), who does it (`engine/native/simulated/exact/`).
+//! Operations that only simulated clusters support, such as rewinding time and holding messages.
 
 use std::fmt;
 
@@ -8,35 +6,35 @@ use crate::raft::{NodeId, Role};
 use crate::transport::faults::MessagePattern;
 use crate::util::units::exact_duration;
 
-/// See the module.
+/// An operation on a simulated cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SimulationOperation {
-    /// Let time pass until something happens, then stop the clock.
+    /// Run until the next message or event, then stop the clock.
     Step,
-    /// Go back to a moment and go on differently from there; what came after it stays as a branch.
+    /// Start a new branch from an earlier time. The original run is kept as a separate branch.
     Rewind {
         /// Cluster time in microseconds.
         to_us: u64,
-        /// What the new branch is called.
+        /// The name of the new branch.
         branch: Option<String>,
     },
-    /// Go on with another branch, where it was left; `None`: list them.
+    /// Switch to the named branch, or list all branches if no name is given.
     Branch(Option<String>),
-    /// Say what another branch did differently first.
+    /// Show the first difference between the current branch and the named one.
     Compare(String),
-    /// Stop the clock when this comes true; `None`: do not.
+    /// Set a breakpoint that stops the clock. `None` turns breakpoints off.
     Break(Option<Breakpoint>),
-    /// Let the election timeout of a node run out now.
+    /// Expire a node's election timeout immediately.
     Campaign(NodeId),
-    /// End a node in the middle of its work, after so many more effects: writes, messages and answers.
+    /// Crash a node after `effects` more disk writes, messages or replies.
     CrashAfter { node: NodeId, effects: u64 },
-    /// Keep the next of these messages until it is released.
+    /// Hold the next matching message until it is released.
     Hold(MessagePattern),
-    /// Do this to the message that has been kept for the longest time.
+    /// Release the oldest held message.
     Release(Release),
 }
 
-/// What becomes of a message that was kept.
+/// The action to take on a held message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Release {
     #[default]
@@ -45,10 +43,10 @@ pub enum Release {
     Twice,
 }
 
-/// When the clock is to stop.
+/// A condition that stops the simulation's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Breakpoint {
-    /// More nodes than this say that they lead, each perhaps in its own term.
+    /// More than this number of nodes claim to be leader, in any terms.
     LeadersOver(u64),
     /// A node has reached this term.
     Term(u64),
@@ -58,9 +56,9 @@ pub enum Breakpoint {
         node: NodeId,
         role: Role,
     },
-    /// Such a message is sent.
+    /// A matching message is sent.
     Message(MessagePattern),
-    /// The judge has found a broken rule of Raft.
+    /// The checker has found a Raft safety violation.
     Violation,
 }
 
@@ -77,7 +75,7 @@ impl fmt::Display for Breakpoint {
     }
 }
 
-/// As the grammar has it.
+/// Formats the operation in command syntax.
 impl fmt::Display for SimulationOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -4,11 +4,11 @@ use std::fmt;
 
 use crate::raft::NodeId;
 
-/// Whom an operation means.
+/// The nodes to which an operation applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     Node(NodeId),
-    /// Whoever leads in the newest term when the operation is carried out.
+    /// The leader of the newest term at the time the operation runs.
     Leader,
     All,
 }

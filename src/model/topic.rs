@@ -1,6 +1,4 @@
-//! What can be asked about a cluster with `why`.
-//!
-//! Not here: the answers (`insight/`).
+//! The topics of the `why` command.
 
 use std::fmt;
 
@@ -8,31 +6,31 @@ use super::target::Target;
 use super::values::{self, ValueError, node, split_first_word};
 use crate::raft::{Index, NodeId};
 
-/// What is to be explained.
+/// The subject of a diagnosis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Topic {
-    /// Do writes go through, and if not, why?
+    /// Whether the cluster accepts writes.
     #[default]
     Writes,
-    /// Is this node up and in step, and if not, why?
+    /// Whether a node is up and has all entries.
     Node(Target),
-    /// Is this entry committed, and if not, why?
+    /// Whether a log entry is committed.
     Entry(Index),
-    /// Does anything pass from one node to the other, and if not, why?
+    /// Whether a link delivers messages.
     Link { from: NodeId, to: NodeId },
-    /// Why do reads wait?
+    /// Whether the cluster serves reads.
     Reads,
-    /// Why are commands refused?
+    /// Whether the leader refuses commands.
     Refusals,
-    /// Why does leadership move?
+    /// The frequency and cause of leader changes.
     Elections,
-    /// Who may fail before writes stop?
+    /// The node failures that the cluster can tolerate.
     Failures,
-    /// Why did writes not go through when they last did not?
+    /// The cause of the most recent write outage.
     Outage,
 }
 
-/// Topics that are one word.
+/// The topics that are selected by a single keyword.
 const WORDS: [(&str, Topic); 5] = [
     ("reads", Topic::Reads),
     ("refusals", Topic::Refusals),
@@ -42,7 +40,7 @@ const WORDS: [(&str, Topic); 5] = [
 ];
 
 impl Topic {
-    /// Reads what stands behind `why`: nothing, a node, `leader`, `entry` and an index, or one of the other words.
+    /// Parses the argument of `why`, which is empty, a node, a link, `entry INDEX` or a keyword.
     pub fn parse(text: &str) -> Result<Self, ValueError> {
         let (first, rest) = split_first_word(text);
         let wrong = || {
@@ -70,7 +68,7 @@ impl Topic {
     }
 }
 
-/// As [`Topic::parse`] reads it.
+/// Formats the topic in the syntax of [`Topic::parse`].
 impl fmt::Display for Topic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

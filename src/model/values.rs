@@ -1,26 +1,23 @@
-//! Reads single words of the grammar: durations, rates, percentages, paces, nodes, groups and links.
+//! Parses command arguments such as durations, rates, percentages, nodes and links.
 //!
-//! Each function reads one word. On failure it says what it read and what it expected, with an example. Numbers are read
-//! exactly, without floating point, so that a script means the same on every computer.
-//!
-//! Kept true: error messages are safe to show.
-//! Not here: which command takes which words (`grammar/`).
+//! Errors are sanitized, and show the input, the expected form and an example. Numbers are parsed
+//! without floating point, so that a script behaves identically on every machine.
 
 use std::fmt::Write as _;
 
 use crate::raft::NodeId;
 use crate::util::text::{Untrusted, nearest};
 
-/// Longest duration: one day, in microseconds.
+/// The longest accepted duration, which is one day.
 pub const DURATION_MAX_US: u64 = 24 * 60 * 60 * 1_000_000;
 
-/// Highest rate, per second.
+/// The highest accepted rate per second.
 pub const RATE_MAX: u32 = 1_000_000;
 
-/// Fastest pace. The slowest is its reciprocal.
+/// The highest accepted clock speed. The lowest is its reciprocal.
 pub const PACE_MAX: u32 = 1_000;
 
-/// A word that cannot be read. The message is safe to show.
+/// An invalid argument, with a sanitized message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ValueError(pub String);
@@ -37,13 +34,14 @@ pub fn split_first_word(text: &str) -> (&str, &str) {
     cut.map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
 }
 
-/// The candidate that `word` probably means.
+/// Returns the candidate that is closest to a misspelled `word`.
 #[must_use]
 pub fn did_you_mean<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     nearest(word, candidates)
 }
 
-/// `12`, `1.5`, `.5` as a whole number of `1 / 10^places`; `None` when it is no number, too precise, or too large.
+/// Parses a decimal number and multiplies it by `10^places`. Returns `None` if the number is
+/// invalid, too precise or too large.
 fn decimal(text: &str, places: u32) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = |part: &str| part.bytes().all(|b| b.is_ascii_digit());
@@ -65,7 +63,7 @@ fn number_and_unit(text: &str) -> (&str, &str, &str) {
     (number, unit, rest.trim_start())
 }
 
-/// `1m30s` in microseconds. Each unit must be smaller than the one before it.
+/// Parses a duration such as `1m30s` into microseconds. The units must be in descending order.
 fn sum_of_times(mut text: &str) -> Option<u64> {
     let (mut sum, mut previous) = (0_u64, (u32::MAX, 0));
     loop {
@@ -89,14 +87,15 @@ fn sum_of_times(mut text: &str) -> Option<u64> {
     }
 }
 
-/// `09:58` or `00:01.230`, as events and countdowns show it, in microseconds.
+/// Parses a displayed time such as `09:58` or `00:01.230` into microseconds.
 fn clock_time(text: &str) -> Option<u64> {
     let (minutes, seconds) = text.split_once(':')?;
     let seconds_us = decimal(seconds, 6).filter(|us| *us < 60_000_000)?;
     decimal(minutes, 0)?.checked_mul(60_000_000)?.checked_add(seconds_us)
 }
 
-/// `80ms`, `1.5s`, `3m05s`, `01:30`: a length of time in microseconds, up to [`DURATION_MAX_US`].
+/// Parses a duration such as `80ms`, `3m05s` or `01:30` into microseconds, up to
+/// [`DURATION_MAX_US`].
 pub fn duration(word: &str) -> Result<u64, ValueError> {
     let lower = word.trim().to_lowercase();
     match sum_of_times(&lower).or_else(|| clock_time(&lower)) {
@@ -109,7 +108,7 @@ pub fn duration(word: &str) -> Result<u64, ValueError> {
     }
 }
 
-/// `200/s`: a rate per second, 1 to [`RATE_MAX`].
+/// Parses a rate such as `200/s`, from 1 to [`RATE_MAX`].
 pub fn rate(word: &str) -> Result<u32, ValueError> {
     let number = word.strip_suffix("/s").or_else(|| word.strip_suffix("/S")).map(str::trim);
     let number = number.and_then(|number| {
@@ -131,7 +130,7 @@ const SIZES: [(&str, u64); 5] =
 
 const BINARY_SIZES: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
-/// `200MB`, `57.4 GiB`: a number of bytes, rounded down.
+/// Parses a size such as `200MB` or `57.4 GiB` into bytes, rounding down.
 pub fn size(word: &str) -> Result<u64, ValueError> {
     let read = || {
         let (number, unit, "") = number_and_unit(word.trim()) else { return None };
@@ -142,7 +141,7 @@ pub fn size(word: &str) -> Result<u64, ValueError> {
     read().ok_or_else(|| wrong(word, "not a size: write a number and a unit, as in 200MB or 1.5GiB"))
 }
 
-/// `100kB/s`: bytes a second.
+/// Parses a bandwidth such as `100kB/s` into bytes per second.
 pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
     let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
     read.ok_or_else(|| {
@@ -150,7 +149,7 @@ pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
     })
 }
 
-/// Writes a size as [`size`] reads it.
+/// Formats a size in the syntax that [`size`] parses.
 #[must_use]
 pub fn print_size(bytes: u64) -> String {
     let fits = |(_, unit): &&(&str, u64)| bytes >= *unit && bytes.is_multiple_of(*unit);
@@ -158,7 +157,7 @@ pub fn print_size(bytes: u64) -> String {
     format!("{}{name}", bytes / unit)
 }
 
-/// `20%`, `0.5%`: a percentage as parts per million, 0 to 1,000,000.
+/// Parses a percentage such as `20%` or `0.5%` into parts per million.
 pub fn percent(word: &str) -> Result<u32, ValueError> {
     let read = word.strip_suffix('%').and_then(|number| decimal(number.trim(), 4));
     match read.map(u32::try_from) {
@@ -168,8 +167,8 @@ pub fn percent(word: &str) -> Result<u32, ValueError> {
     }
 }
 
-/// `1/10`, `2`, `0.5`, `1x`, `real`: the speed of the cluster's clock as a reduced fraction (numerator, denominator),
-/// from 1/[`PACE_MAX`] to [`PACE_MAX`].
+/// Parses a clock speed such as `1/10`, `0.5`, `2x` or `real` into a reduced (numerator,
+/// denominator) pair, from 1/[`PACE_MAX`] to [`PACE_MAX`].
 pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
     let lower = word.to_lowercase();
     if lower == "real" {
@@ -201,7 +200,7 @@ pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
     }
 }
 
-/// `n2` or `2`: one node.
+/// Parses a node such as `n2` or `2`.
 pub fn node(word: &str) -> Result<NodeId, ValueError> {
     if let Some(id) = crate::util::labels::find(word) {
         return Ok(NodeId(id));
@@ -209,14 +208,14 @@ pub fn node(word: &str) -> Result<NodeId, ValueError> {
     word.parse().map_err(|_| wrong(word, "not a node: write n1 or 1, counting from 1"))
 }
 
-/// `1,2` or `n1,n2`: nodes, each once, in the order written.
+/// Parses a list of distinct nodes such as `1,2` or `n1,n2`, preserving the order.
 pub fn nodes(word: &str) -> Result<Vec<NodeId>, ValueError> {
     let mut all = Vec::new();
     list(word, word, &mut all)?;
     Ok(all)
 }
 
-/// `1,2/3,4,5`: the groups of a partition, each node once. A single group is cut off from the rest.
+/// Parses partition groups such as `1,2/3,4,5`. Each node may appear only once.
 pub fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
     let mut all = Vec::new();
     let mut group = |part| {
@@ -227,7 +226,7 @@ pub fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
     word.split('/').map(&mut group).collect()
 }
 
-/// `n3>n2`: messages from the first to the second.
+/// Parses a link such as `n3>n2` into its sender and receiver.
 pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
     let Some((from, to)) = word.split_once('>') else {
         return Err(wrong(word, "not a link: write n3>n2, from the sender to the receiver"));
@@ -239,7 +238,7 @@ pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
     Ok((from, to))
 }
 
-/// Adds the nodes of `part`, which is part of `word`, to `all`.
+/// Appends the comma-separated nodes in `part` to `all`. Errors quote the whole argument, `word`.
 fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError> {
     for item in part.split(',').map(str::trim) {
         if item.is_empty() {
@@ -257,7 +256,7 @@ fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError>
     Ok(())
 }
 
-/// `20%`, `0.5%`: a chance of so many in a million.
+/// Formats parts per million as a percentage such as `20%` or `0.5%`.
 #[must_use]
 pub fn print_chance(per_million: u32) -> String {
     let mut text = format!("{}", per_million / 10_000);

@@ -1,12 +1,11 @@
-//! The words of the grammar of operations, with their meanings and examples. PURE.
+//! The verbs of the command syntax, with their help texts and examples.
 //!
-//! Kept true: each operation has a row in [`HELP`], and its first word one in [`VERBS`] with an example that works.
-//! Not here: reading and writing operations (`grammar/`).
+//! Every operation has a row in [`HELP`], and every verb has a working example in [`VERBS`].
 
-/// Where [`HELP`] shows the machine's examples.
+/// The placeholder in [`HELP`] for the state machine's examples.
 pub(super) const EXAMPLES: &str = "{}";
 
-/// Every operation: how it is written, and what it does.
+/// The usage and description of every operation.
 pub(super) const HELP: &[(&str, &str)] = &[
     ("submit [via NODE] COMMAND", "replicate a command: {}; via uses only that node"),
     (
@@ -84,11 +83,11 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("quit", "stop all nodes and exit; an attached cluster keeps running"),
 ];
 
-/// First words of the operations that end in a command or a query of the machine.
+/// The verbs whose argument is a state machine command or query.
 pub(super) const SUBMIT: &str = "submit";
 pub(super) const READ: &str = "read";
 
-/// The first words of all operations, with an example each. The machine completes `submit` and `read`.
+/// Every verb with an example. The state machine supplies the examples for `submit` and `read`.
 pub(super) const VERBS: &[(&str, &str)] = &[
     (SUBMIT, SUBMIT),
     (READ, READ),
@@ -136,7 +135,7 @@ pub(super) const VERBS: &[(&str, &str)] = &[
     ("quit", "quit"),
 ];
 
-/// First words that other programs use, and an example of the same here.
+/// Verbs known from other tools, each with the equivalent command to suggest.
 pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     ("put", SUBMIT),
     ("sleep", "wait converged"),

@@ -1,9 +1,8 @@
-//! Recordings as files (`docs/reference/formats.md`, "Recordings").
+//! Reads and writes recording files (`docs/reference/formats.md`, "Recordings").
 //!
-//! A header with the version of the format and of the program, then the blocks, each behind a mark, with a checksum.
-//! Records are the program's own values: format 1 is converted (`format1.rs`), and a newer one is refused by name.
-//!
-//! Kept true: after damage reading goes on at the next mark.
+//! A header holds the format and program versions. Each following block starts with a marker and a
+//! checksum, so reading can resume at the next marker after corruption. Format 1 is converted on
+//! reading, and formats newer than [`FORMAT`] are rejected.
 
 use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
@@ -14,18 +13,19 @@ use super::{Block, Recording, format1};
 use crate::util::text::sanitize_str;
 use crate::util::{durable, input, output};
 
-/// Rises when a record is written differently: `tests/golden/recording.rtd` tells.
+/// The file format version. Increase it when the encoding of a record changes, which the test of
+/// `tests/golden/recording.rtd` detects.
 pub const FORMAT: u16 = 2;
 
 const BEGINNING: &[u8] = b"raft-tui recording\n";
 
-/// Stands before each block. No text has it.
+/// The marker that starts each block. Its first byte cannot start a UTF-8 character.
 const MARK: [u8; 8] = [0x8b, b'b', b'l', b'o', b'c', b'k', 0x0d, 0x0a];
 
-/// First and last moment, cluster time, length.
+/// The size of a block header: the first and last timestamp, the cluster time and the length.
 const HEAD_BYTES: usize = 8 + 8 + 8 + 4;
 
-/// Why a file is no recording that can be read.
+/// An error in reading or writing a recording file.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingError {
     #[error("{path}: {source}")]
@@ -44,7 +44,7 @@ pub enum RecordingError {
     Empty { path: PathBuf, is_damaged: bool },
 }
 
-/// A recording that was read, and how much of it is missing.
+/// A loaded recording and the amount of corrupt data that was skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadRecording {
     pub recording: Recording,
@@ -53,7 +53,7 @@ pub struct ReadRecording {
 }
 
 impl Recording {
-    /// The file's content.
+    /// Writes the recording in its file format.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
         out.write_all(BEGINNING)?;
         out.write_all(&FORMAT.to_le_bytes())?;
@@ -74,7 +74,7 @@ impl Recording {
         Ok(())
     }
 
-    /// Writes a file that only its owner may read, in place of what has that name.
+    /// Saves the recording to a file that only its owner can read, replacing any existing file.
     pub fn save(&self, path: &Path) -> Result<(), RecordingError> {
         let write = || {
             if output::is_stream(path) {
@@ -87,7 +87,7 @@ impl Recording {
         write().map_err(|source| RecordingError::Io { path: path.to_owned(), source })
     }
 
-    /// Reads a file.
+    /// Loads a recording from a file.
     pub fn open(path: &Path) -> Result<ReadRecording, RecordingError> {
         let io = |source| RecordingError::Io { path: path.to_owned(), source };
         let (file, mut start) = (input::open(path).map_err(io)?, Vec::new());
@@ -98,7 +98,7 @@ impl Recording {
         Self::read(path, &input::read_rest(&file, input::RECORDING, start).map_err(io)?)
     }
 
-    /// Reads the content of the file at `path`.
+    /// Parses a recording from `bytes`. `path` is used only in error messages.
     pub fn read(path: &Path, bytes: &[u8]) -> Result<ReadRecording, RecordingError> {
         let none = || RecordingError::NoRecording { path: path.to_owned() };
         let rest = bytes.strip_prefix(BEGINNING).ok_or_else(none)?;
@@ -121,7 +121,7 @@ impl Recording {
                 rest = rest.split_at(skipped).1;
                 continue;
             };
-            // What was put together from two files is shown as far as it is one.
+            // Skip blocks that go back in time, as they do in two concatenated files.
             if recording.blocks.last().is_none_or(|last| last.last_ms <= block.first_ms) {
                 recording.blocks.push(block);
             } else {
@@ -136,7 +136,7 @@ impl Recording {
     }
 }
 
-/// The block that begins here, and what is behind it; `None` for anything else.
+/// Parses the block at the start of `bytes`, and returns it with the remaining bytes.
 fn next_block(bytes: &[u8]) -> Option<(Block, &[u8])> {
     let (checksum, rest) = bytes.strip_prefix(&MARK)?.split_first_chunk()?;
     let (first_ms, after) = rest.split_first_chunk()?;

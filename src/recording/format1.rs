@@ -1,6 +1,7 @@
-//! Recordings of format 1, which had only raft-tui's own nodes. They are converted when the file is opened.
+//! Converts recordings from format 1, which supported only native nodes.
 //!
-//! These types repeat the layout of that format and must never change. `tests/fixtures` has a file that tests them.
+//! These types mirror the layout of that format and must never change. A file in `tests/fixtures`
+//! tests them.
 
 use serde::Deserialize;
 
@@ -42,7 +43,7 @@ struct OldView {
     session: SessionView,
 }
 
-/// Fields with an underscore repeat what is in `own`.
+/// A node in format 1. The fields with an underscore duplicate data from the native report.
 #[derive(Deserialize)]
 struct OldNode {
     id: NodeId,
@@ -123,7 +124,7 @@ impl From<OldView> for ClusterView {
     }
 }
 
-/// The same block in the present format.
+/// Converts a block from format 1 to the current format.
 pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
     let mut bytes = Vec::new();
     for (at_ms, record) in block.decode::<(u64, OldRecord)>()? {

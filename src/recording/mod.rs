@@ -1,14 +1,10 @@
-//! Recordings: what a console saw of a cluster, kept within a bound, written to a file and read again.
+//! Records a session's views, events and operation results in compressed blocks.
 //!
-//! ```text
-//!   views, events, answers ─► SessionRecorder ─► blocks ─► Recording ◄─► FILE.rtd
-//! ```
+//! A recording holds node reports, not screen contents, so it can be replayed at any size and in
+//! any theme (`docs/reference/formats.md`, "Recordings").
 //!
-//! A recording holds what nodes reported, not what a screen showed: it is looked at in any size and theme, and programs
-//! read the cluster of any moment in it (`docs/reference/formats.md`, "Recordings").
-//!
-//! Kept true: memory is bounded, the oldest goes first; a damaged block costs that block; no input makes reading panic.
-//! Not here: the walk through a recording (`tui/replay.rs`), who records (`tui/mod.rs`).
+//! Memory use is bounded by dropping the oldest blocks. Corruption loses only the affected blocks,
+//! and no input causes a panic.
 
 pub mod file;
 mod format1;
@@ -25,50 +21,52 @@ use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 use crate::util::{codec, units};
 
-/// A block is closed with the first view after so many bytes, before they are packed.
+/// A block is closed at the next view once it reaches this uncompressed size.
 const BLOCK_BYTES: usize = 256 << 10;
 
-/// The same after so much time, in milliseconds.
+/// A block is closed at the next view once it spans this much time.
 const BLOCK_MS: u64 = 10_000;
 
-/// The most that a block may become without a view.
+/// The maximum uncompressed size of a block.
 const BLOCK_BYTES_MAX: usize = 16 << 20;
 
-/// How much of its history a dashboard or a drill keeps.
+/// The default size limit of the recording that a dashboard or a drill keeps.
 pub const KEPT_BYTES: usize = 64 << 20;
 
-/// The same for a dashboard that was started with `--record`.
+/// The size limit of the recording for a dashboard started with `--record`.
 pub const KEPT_BYTES_FOR_FILE: usize = 256 << 20;
 
-/// Something that a console was told.
+/// One item in a recording.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Record {
-    /// The cluster as it was. Its past is in the records before it.
+    /// A snapshot of the cluster. Its history is rebuilt from the preceding records.
     View(Box<ClusterView>),
     Event(ClusterEvent),
-    /// What this console's person asked for, and what it came to.
+    /// An operation that the user requested, with its result.
     Answer {
         /// Cluster time in microseconds.
         at_us: u64,
-        /// `crash n3: n3 crashed`; clean, values masked where the session masks them.
+        /// The sanitized text, such as `crash n3: n3 crashed`. Values are masked if the session
+        /// masks them.
         line: String,
         is_good: bool,
-        /// False if an event or the header shows the same.
+        /// False if an event or the dashboard header already shows this result.
         is_milestone: bool,
     },
     /// The user changed the layout of the dashboard.
     Layout(RecordedLayout),
-    /// A part of the following view that its stored form lacks. [`Block::records`] merges the two.
+    /// Peer reports that the next view's encoding omits. [`Block::records`] merges them into that
+    /// view.
     Indirect(Vec<(NodeId, IndirectEvidence)>),
 }
 
-/// What the dashboard showed, so that an export can show the same.
+/// The dashboard's layout, recorded so that an export can reproduce it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedLayout {
     pub shows_picture: bool,
-    /// The picture was shown or hidden because of the terminal's size.
+    /// Whether the diagram was shown or hidden automatically because of the terminal's size.
     pub is_automatic: bool,
-    /// The focused pane, in the order of Tab.
+    /// The index of the focused pane in tab order.
     pub focus: usize,
     pub is_zoomed: bool,
     pub selected: NodeId,
@@ -82,17 +80,17 @@ pub struct Recorded {
     pub record: Record,
 }
 
-/// Records that were packed together. The last of them is a view, if there is any.
+/// A compressed sequence of records, which normally ends with a view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
     pub first_ms: u64,
     pub last_ms: u64,
-    /// Cluster time of its last view, in microseconds; 0 without one.
+    /// The cluster time of the latest view, or 0 if there is none.
     pub last_us: u64,
     packed: Arc<[u8]>,
 }
 
-/// Why a block cannot be read.
+/// The error for a block that cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("its content cannot be read")]
 pub struct BlockError;
@@ -102,7 +100,7 @@ impl Block {
         Self { first_ms, last_ms, last_us, packed: lz4_flex::compress_prepend_size(records).into() }
     }
 
-    /// All its records.
+    /// Decompresses and decodes the block's records.
     pub fn records(&self) -> Result<Vec<Recorded>, BlockError> {
         let mut records: Vec<Recorded> = self.decode()?;
         let mut indirect = BTreeMap::new();
@@ -142,7 +140,7 @@ impl Block {
     }
 }
 
-/// Keeps what a console is told, up to a bound.
+/// Collects records in memory, up to a size limit.
 #[derive(Clone, Debug)]
 pub struct SessionRecorder {
     most_bytes: usize,
@@ -151,7 +149,7 @@ pub struct SessionRecorder {
     /// The newest view, if [`Self::record_idle`] left it out.
     skipped: Option<Recorded>,
     blocks: VecDeque<Block>,
-    /// The block that is being filled: records, each behind its length.
+    /// The uncompressed current block, as length-prefixed records.
     open: Vec<u8>,
     first_ms: u64,
     last_ms: u64,
@@ -159,7 +157,7 @@ pub struct SessionRecorder {
 }
 
 impl SessionRecorder {
-    /// One that keeps about so many bytes.
+    /// Creates a recorder that keeps about `most_bytes` of compressed data.
     #[must_use]
     pub const fn new(most_bytes: usize) -> Self {
         Self {
@@ -175,7 +173,7 @@ impl SessionRecorder {
         }
     }
 
-    /// Takes a record. Times may not fall.
+    /// Appends a record. Timestamps must not decrease.
     pub fn record(&mut self, at_ms: u64, record: Record) {
         let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
         if let Some(skipped) = self.skipped.take().filter(|_| now_us.is_none()) {
@@ -189,7 +187,7 @@ impl SessionRecorder {
             }
         }
         let at_ms = at_ms.max(self.last_ms);
-        // What is too long to be stored is not worth a console's end.
+        // Drop a record that is too large to encode, rather than failing the console.
         let Ok(bytes) = codec::encode(&Recorded { at_ms, record }) else { return };
         if self.open.len() + bytes.len() + 4 > BLOCK_BYTES_MAX {
             self.close();
@@ -207,8 +205,8 @@ impl SessionRecorder {
         }
     }
 
-    /// Takes a view that shows nothing new. It is kept only directly before or after another kind of record, so that a replay
-    /// can show the cluster on both sides of an event.
+    /// Records an unchanged view only if it directly precedes or follows another kind of record. A
+    /// replay can then show the cluster before and after each event.
     pub fn record_idle(&mut self, at_ms: u64, view: &ClusterView) {
         let record = Record::View(Box::new(view.clone()));
         if self.ends_with_view {
@@ -218,7 +216,7 @@ impl SessionRecorder {
         }
     }
 
-    /// Forgets what was told after the last view of this moment, in microseconds of cluster time.
+    /// Discards the records after the cluster time `now_us`.
     pub fn forget_after(&mut self, now_us: u64) {
         self.skipped = None;
         self.close();
@@ -258,7 +256,7 @@ impl SessionRecorder {
         Some(format!("the recording reached its limit of {limit}, so its first {lost} are missing"))
     }
 
-    /// All that is kept now.
+    /// Returns a snapshot of the recording so far.
     #[must_use]
     pub fn recording(&self) -> Recording {
         let open = (!self.open.is_empty()).then(|| Block::pack(self.first_ms, self.last_ms, self.last_us, &self.open));
@@ -266,14 +264,14 @@ impl SessionRecorder {
     }
 }
 
-/// What was recorded, the oldest first.
+/// The blocks of a recording, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recording {
     pub blocks: Vec<Block>,
 }
 
 impl Recording {
-    /// Its first and its last moment, in milliseconds.
+    /// Returns the timestamps of the first and the last record.
     #[must_use]
     pub fn span_ms(&self) -> (u64, u64) {
         (self.blocks.first().map_or(0, |block| block.first_ms), self.blocks.last().map_or(0, |block| block.last_ms))

@@ -1,10 +1,7 @@
-//! A recording made of traces: what nodes wrote of themselves, as a console would have seen it.
+//! Converts `--trace` output into a recording (`docs/reference/formats.md`).
 //!
-//! The lines are those of `--trace` (`docs/reference/formats.md`). Another implementation needs few of their fields: what a line does not
-//! say is not shown.
-//!
-//! Kept true: nothing is shown that no line says; lines of one node keep their order.
-//! Not here: whether the nodes kept the rules (`check/traces.rs`), reading files (`cli/replay.rs`).
+//! Most trace fields are optional, so other Raft implementations can write traces too. The
+//! recording shows only what the traces state, and preserves the order of each node's lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,28 +15,28 @@ use crate::raft::{
     NodeId, Role, Status, Term, TermRun,
 };
 
-/// How much slower than it was a trace with messages is shown.
+/// The factor by which playback is slowed if the trace contains messages.
 const SLOWER: u64 = 20;
 
-/// Time between two views in which something changed, at least, in microseconds.
+/// The minimum interval between two recorded views.
 const VIEW_US: u64 = 2_000;
 
 /// How long a message is shown after it was sent, in microseconds.
 const SEEN_US: u64 = 500_000;
 
-/// Equal for a message that was sent and the same that arrived.
+/// Returns a key that matches a message's `send` line with its `recv` line.
 fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> String {
     message.id.clone().unwrap_or_else(|| format!("{from}>{to} {} {}", message.r#type, message.term))
 }
 
-/// Traces of one cluster, line by line.
+/// The parsed trace lines of one cluster.
 #[derive(Debug, Default)]
 pub struct Traces {
-    /// Each with the rule that it broke.
+    /// The trace lines, each with the safety violation that it caused, if any.
     lines: Vec<(ReadLine, Option<String>)>,
 }
 
-/// A node as far as its lines say.
+/// A node's state, reconstructed from its trace.
 struct Traced {
     status: Status,
     run_state: RunState,
@@ -47,7 +44,7 @@ struct Traced {
 }
 
 impl Traces {
-    /// Takes a line. An error says why it is none.
+    /// Parses and adds a trace line. Returns an error message if the line is invalid.
     pub fn line(&mut self, text: &str) -> Result<(), String> {
         let line: ReadLine = serde_json::from_str(text).map_err(|error| {
 if error.is_data() { String::from("a field is missing or has the wrong type; a line looks like {\"ev\":\"boot\",\"node\":\"n1\",\"at_us\":0}") } else { crate::util::codec::describe_json_error(&error) }
@@ -59,17 +56,17 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
         Ok(())
     }
 
-    /// The line that was taken last broke a rule of Raft.
+    /// Attaches a safety violation to the most recently added line.
     pub fn broke(&mut self, evidence: String) {
         if let Some((_, broke)) = self.lines.last_mut() {
             broke.get_or_insert(evidence);
         }
     }
 
-    /// All of it as a console would have recorded it.
+    /// Converts the collected trace lines into a recording.
     #[must_use]
     pub fn recording(mut self) -> Recording {
-        // Stable: of one node, what was written first happened first.
+        // The sort must be stable to preserve the order of a node's lines with equal timestamps.
         self.lines.sort_by_key(|(line, _)| line.at_us);
         let has_messages = self.lines.iter().any(|(line, _)| line.m.is_some());
         let mut arrivals: BTreeMap<String, Vec<u64>> = BTreeMap::new();
@@ -91,23 +88,23 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
 
 struct Cluster {
     nodes: BTreeMap<NodeId, Traced>,
-    /// Who was elected in which term.
+    /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
-    /// When messages arrived, the latest first.
+    /// The arrival times for each message key, latest first.
     arrivals: BTreeMap<String, Vec<u64>>,
     recorder: SessionRecorder,
     slower: u64,
     now_us: u64,
     viewed_us: Option<u64>,
     number: u64,
-    /// Something happened since the last view.
+    /// Whether any state has changed since the last recorded view.
     changed: bool,
 }
 
 impl Cluster {
     fn new(lines: &[(ReadLine, Option<String>)], arrivals: BTreeMap<String, Vec<u64>>, slower: u64) -> Self {
         let ids: BTreeSet<NodeId> = lines.iter().filter_map(|(line, _)| line.node.parse().ok()).collect();
-        // Without any line there is nothing to show.
+        // A configuration needs a voter, so use a placeholder for an empty trace.
         let members = if ids.is_empty() { Configuration::first(1) } else { Configuration::new(ids.iter().copied()) };
         let node = |id: NodeId| Traced { status: blank(id, &members), run_state: RunState::Starting, sent: Vec::new() };
         let nodes = ids.iter().map(|id| (*id, node(*id))).collect();
@@ -126,7 +123,7 @@ impl Cluster {
         self.changed = true;
     }
 
-    /// Records how the nodes are, before something happens at `next_us`.
+    /// Records a view if one is due before the next trace line at `next_us`.
     fn view(&mut self, next_us: u64) {
         let is_due = self.viewed_us.is_none_or(|viewed_us| self.now_us >= viewed_us + VIEW_US);
         if !self.changed || next_us == self.now_us || !(is_due || next_us > self.now_us + VIEW_US) {
@@ -207,7 +204,7 @@ impl Cluster {
     }
 }
 
-/// What a line says to people.
+/// The event that a trace line adds to the recording.
 enum Told {
     Event(EventKind),
     Ended(RunState),
@@ -286,7 +283,7 @@ impl Traced {
         Some(Told::Event(told))
     }
 
-    /// Takes a line about the log.
+    /// Applies a trace line that concerns the node's log.
     fn log(&mut self, line: &ReadLine) -> Option<EventKind> {
         let entry = LogPosition::new(line.i, line.et);
         let status = &mut self.status;
@@ -347,7 +344,7 @@ impl Traced {
     }
 
     fn append(&mut self, entry: LogPosition) {
-        // Who brings no line about it replaces what was there.
+        // Appending at an existing index implies a truncation, even without a `truncate` line.
         if entry.index <= self.status.last.index {
             self.truncate(entry.index);
         }

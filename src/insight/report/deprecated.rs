@@ -1,5 +1,5 @@
-//! JSON fields that release 3286fd2 printed and later releases renamed or moved. They are still written, with their original
-//! names and values, beside the fields that replace them (`docs/operating/upgrading.md`).
+//! JSON fields from release 0.1.0 that were later renamed or moved. They are still written, with
+//! their original names and values, beside their replacements (`docs/operating/upgrading.md`).
 
 use serde::Serialize;
 
@@ -9,12 +9,13 @@ use crate::insight;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Hosting, NodeView, RunState};
 
-/// The former word for a run state. A node that is still being connected to counted as unreachable.
+/// Returns the name of a run state in release 0.1.0, which reported a connecting node as
+/// unreachable.
 pub(super) const fn run_state(run_state: &RunState) -> &'static str {
     if matches!(run_state, RunState::Connecting) { "unreachable" } else { run_state.name() }
 }
 
-/// The value of `cluster.held`.
+/// Returns the value of the deprecated JSON field `cluster.held`.
 pub(super) const fn held(hosting: Hosting) -> &'static str {
     match hosting {
         Hosting::InProcess => "lab",
@@ -23,11 +24,11 @@ pub(super) const fn held(hosting: Hosting) -> &'static str {
     }
 }
 
-/// Fields at the top level of a status. Each kind of output had its own.
+/// The deprecated top-level fields of a status document, which differ by command.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub(super) enum TopLevelFields {
-    /// In the answer to the operation `status`.
+    /// The fields in the response to the `status` operation.
     Answer {
         at_us: Number,
         pace: String,
@@ -41,7 +42,7 @@ pub(super) enum TopLevelFields {
         alarms: Vec<AlarmStatus>,
         active_faults: Vec<FaultStatus>,
     },
-    /// In a line of `watch`.
+    /// The fields in a line of `watch` output.
     Watch {
         leader: Option<String>,
         term: Option<Number>,
@@ -85,7 +86,7 @@ impl TopLevelFields {
     }
 }
 
-/// Fields of a node in the answer to the operation `status`.
+/// The deprecated fields of a node in the response to the `status` operation.
 #[derive(Debug, Serialize)]
 pub(super) struct AnswerNodeFields {
     node: String,

@@ -1,6 +1,4 @@
-//! What is expected of an operation as one JSON document (`docs/reference/formats.md`, "Forecast").
-//!
-//! Not here: the forecast itself (`insight/forecast.rs`).
+//! The JSON document for a forecast (`docs/reference/formats.md`, "Forecast").
 
 use serde::Serialize;
 
@@ -10,22 +8,22 @@ use crate::model::narrate::safe;
 use crate::model::{AtRisk, ClusterView, ExpectedWrites, Forecast, grammar};
 use crate::raft::NodeId;
 
-/// What an operation will lead to, for programs.
+/// The predicted effect of an operation, in its JSON form.
 #[derive(Clone, Debug, Serialize)]
 pub struct ForecastDocument {
     version: u32,
     operation: String,
-    /// It rests on what nodes elsewhere report, not on what this session knows.
+    /// Whether the forecast relies only on reports from remote nodes.
     estimate: bool,
     leader: Option<String>,
     can_lead: Vec<String>,
     can_commit: Vec<String>,
-    /// `go-on`, `wait`, `stop` or `unsure`.
+    /// The predicted effect on writes: `go-on`, `wait`, `stop` or `unsure`.
     writes: &'static str,
-    /// How long they wait: at least, at most, in microseconds of cluster time.
+    /// The minimum and maximum write pause, in cluster time.
     wait_us: Option<[u64; 2]>,
     at_risk: Option<RiskDocument>,
-    /// The command that takes it back.
+    /// The command that undoes the operation.
     remedy: Option<String>,
     text: String,
 }
@@ -40,7 +38,6 @@ struct RiskDocument {
 }
 
 impl ForecastDocument {
-    /// This forecast, made of this view.
     #[must_use]
     pub fn of(view: &ClusterView, forecast: &Forecast) -> Self {
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();

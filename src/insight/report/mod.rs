@@ -1,8 +1,6 @@
-//! What is known of a cluster, for people and programs outside the window: one document, one table.
+//! Formats cluster state as JSON documents and as a text table for the command line.
 //!
-//! Kept true: pure; every JSON line and document of the program carries [`VERSION`]; nothing that a terminal would obey is
-//! in any text.
-//! Not here: how a view comes about (`session/`), who writes it where (`cli/`), the window (`tui/`).
+//! Every JSON line and document includes [`VERSION`]. No text contains terminal control characters.
 
 mod deprecated;
 pub mod forecast;
@@ -17,7 +15,7 @@ use crate::util::codec::EXACT_MAX;
 /// The `version` of all JSON that commands write. New fields do not raise it.
 pub const VERSION: u32 = 2;
 
-/// A number in JSON; a string where a double could not hold it exactly.
+/// An integer that is serialized as a string if a double cannot represent it exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Number(pub u64);
 

@@ -1,9 +1,7 @@
-//! The state of a cluster as one JSON document (`docs/reference/formats.md`, "Status").
+//! The JSON document for a cluster's status (`docs/reference/formats.md`, "Status").
 //!
-//! `status`, `watch`, `ctl` and the answer to `status` in a session without a screen all write it.
-//!
-//! Kept true: every member is listed, also one that cannot be reached; what is not known is `null`.
-//! Not here: the same for people (`table.rs`).
+//! The `status`, `watch` and `ctl` commands and headless sessions all write this document. It lists
+//! every member, including unreachable ones. Unknown values are `null`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +25,7 @@ use crate::util::text::utc;
 pub struct StatusDocument {
     version: u32,
     cluster: ClusterStatus,
-    /// The texts of `cluster.faults`, which is all that most scripts compare.
+    /// The descriptions from `cluster.faults`, repeated here for simple scripts.
     faults: Vec<String>,
     nodes: Vec<NodeStatus>,
     #[serde(flatten)]
@@ -51,27 +49,28 @@ struct ClusterStatus {
     stale_leaders: Vec<String>,
     members: usize,
     running: usize,
-    /// Those that take part, by the best evidence there is.
+    /// The number of nodes that participate in the cluster.
     up: Option<usize>,
-    /// How many more may fail before writes stop.
+    /// The number of further node failures that the cluster tolerates.
     tolerates: Option<usize>,
     quorum: Option<usize>,
     voters: Vec<String>,
-    /// While voters change: those before the change.
+    /// The old voters of a joint configuration.
     outgoing: Vec<String>,
     /// Members that do not vote.
     learners: Vec<String>,
-    /// The newest version of log entries that all members read; `null` without a leader.
+    /// The newest log entry version that all members support, or `null` without a leader.
     log_version: Option<u16>,
-    /// The member that keeps it from rising: not connected, or an older program.
+    /// The member that blocks a log version upgrade, because it is disconnected or runs an older
+    /// release.
     log_version_waits_for: Option<String>,
-    /// `unknown`, `stalled`, `slow`, `idle` or `ok`.
+    /// The write status: `unknown`, `stalled`, `slow`, `idle` or `ok`.
     verdict: &'static str,
-    /// For how long, where that is known.
+    /// How long the current write status has lasted, if known.
     verdict_us: Option<Number>,
-    /// Clients' commands applied a second of cluster time, whoever sent them.
+    /// The commands applied per second of cluster time, across all clients.
     applied_per_second: Option<f32>,
-    /// Why they do not go through as usual; `null` where they do.
+    /// The reason why writes are unhealthy, or `null` if they are healthy.
     writes: Option<String>,
     mode: &'static str,
     mode_left_us: Option<Number>,
@@ -83,13 +82,13 @@ struct ClusterStatus {
     safety: SafetyStatus,
 }
 
-/// Whether the rules of Raft hold, as far as this console sees.
+/// The results of the console's Raft safety checks.
 #[derive(Debug, Serialize)]
 struct SafetyStatus {
-    /// `ok`, `violated` or `unknown`.
+    /// The overall result: `ok`, `violated` or `unknown`.
     verdict: &'static str,
     checks: Number,
-    /// Nodes that are judged now.
+    /// The number of nodes that the safety checks currently cover.
     covered: usize,
     missed_events: Number,
     rules: Vec<RuleStatus>,
@@ -100,7 +99,7 @@ struct RuleStatus {
     name: &'static str,
     verdict: &'static str,
     checks: Number,
-    /// The evidence, or what is missing.
+    /// The evidence for a violation, or the reason why the result is unknown.
     why: Option<String>,
 }
 
@@ -129,16 +128,16 @@ pub(super) struct AlarmStatus {
 struct NodeStatus {
     id: String,
     name: String,
-    /// The id that the engine's own tools take.
+    /// The member ID used by the engine's own tools.
     native_id: String,
     address: Option<String>,
     run_state: &'static str,
     /// Deprecated: use `run_state`.
     reach: &'static str,
-    /// Whether it takes part, by the best evidence there is.
+    /// Whether the node participates in the cluster, such as `up` or `silent`.
     presence: &'static str,
     why: Option<String>,
-    /// How the attempts to reach it fail.
+    /// The kind of connection error, if the node is unreachable.
     failure: Option<&'static str>,
     seen_us: Option<Number>,
     round_trip_us: Option<Number>,
@@ -162,7 +161,7 @@ struct NodeStatus {
     deprecated: Option<AnswerNodeFields>,
 }
 
-/// What only nodes of this program tell; each field is `null` where a node has not.
+/// The fields that only native nodes report. They are `null` for other nodes.
 #[derive(Debug, Default, Serialize)]
 struct OwnStatus {
     log: Option<Log>,
@@ -259,7 +258,6 @@ struct PeerReport {
 }
 
 impl StatusDocument {
-    /// The state that this view shows.
     #[must_use]
     pub fn of(view: &ClusterView) -> Self {
         Self {
@@ -271,7 +269,7 @@ impl StatusDocument {
         }
     }
 
-    /// The same in the answer to the operation `status`, which has deprecated fields of its own.
+    /// Builds the response to the `status` operation, including its deprecated fields.
     #[must_use]
     pub fn for_answer(view: &ClusterView) -> Self {
         let mut document = Self::of(view);
@@ -281,14 +279,14 @@ impl StatusDocument {
         Self { deprecated: Some(TopLevelFields::of_answer(view, document.cluster.mode_left_us)), ..document }
     }
 
-    /// The same in a line of `watch`, which has deprecated fields of its own.
+    /// Builds a line of `watch` output, including its deprecated fields.
     #[must_use]
     pub fn for_watch(view: &ClusterView) -> Self {
         Self { deprecated: Some(TopLevelFields::of_watch(view)), ..Self::of(view) }
     }
 }
 
-/// Why a node does not run or answer, where that is known; safe to show.
+/// Returns the sanitized reason why a node is halted or unreachable.
 pub(super) fn why(run_state: &RunState) -> Option<String> {
     match run_state {
         RunState::Halted { why } | RunState::Unreachable { why, .. } => Some(safe(why)),

@@ -1,8 +1,7 @@
-//! The state of a cluster as a table for people.
+//! Formats a cluster's status as a text table.
 //!
-//! Kept true: every member has a row, one that cannot be reached also the reason; no line is wider than [`COLUMNS`], unless
-//! the names of the members leave no room.
-//! Not here: the same for programs (`status.rs`).
+//! Every member has a row, and an unreachable member also has a note with the reason. Lines exceed
+//! [`COLUMNS`] only if the member names are too long.
 
 use super::status::why;
 use crate::insight::upkeep::missing_sources;
@@ -14,10 +13,10 @@ use crate::util::mutants::mutant;
 use crate::util::text::{clip, width};
 use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent, size};
 
-/// The widest line: a terminal of 80 columns has room for a mark of two before it.
+/// The maximum line width, which leaves two columns for a prefix in an 80-column terminal.
 pub const COLUMNS: usize = 78;
 
-/// The lines of the table: a summary, one row a node, then what is out of the ordinary.
+/// Returns the lines of the status table: a summary, one row per node, and notes about problems.
 #[must_use]
 pub fn table(view: &ClusterView) -> Vec<String> {
     let mut lines = wrapped(
@@ -54,7 +53,7 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     lines
 }
 
-/// The rows as lines. Columns have fixed widths, unless long names need the room.
+/// Aligns the rows in columns. The widths are fixed unless long node names need more space.
 fn aligned(rows: &[[String; 9]]) -> Vec<String> {
     const USUAL: [usize; 9] = [4, 13, 6, 9, 9, 9, 7, 6, 6];
     let needed: [usize; 9] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
@@ -69,7 +68,7 @@ fn aligned(rows: &[[String; 9]]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// For a cluster that runs elsewhere: what may fail, what is wrong although writes work, and the next step.
+/// Returns notes on the fault tolerance, problems and suggested next step of an attached cluster.
 fn health(view: &ClusterView) -> Vec<String> {
     if view.session.hosting != Hosting::Attached {
         return Vec::new();
@@ -114,7 +113,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
     ]
 }
 
-/// The session's clock where it has one of its own, and what it may do where that is limited.
+/// Describes the clock of a local cluster, or the armed mode of an attached session.
 fn session(view: &ClusterView) -> Option<String> {
     let hosting = view.session.hosting;
     match &view.session.mode {
@@ -129,7 +128,7 @@ fn session(view: &ClusterView) -> Option<String> {
     }
 }
 
-/// Whether the rules of Raft hold; nothing where nobody has looked.
+/// Describes the result of the safety checks, or returns `None` if there are no checks.
 fn safety(view: &ClusterView) -> Option<String> {
     let safety = &view.safety;
     let checks = format!(", {}", checks(safety.checks()));
@@ -138,7 +137,7 @@ fn safety(view: &ClusterView) -> Option<String> {
     (!safety.rules.is_empty()).then(|| format!("safety {}{checks}", safe(&safety.verdict().to_string())))
 }
 
-/// What a person should know of a node besides its numbers.
+/// Returns notes on any unusual state of a node.
 fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     let mut notes = Vec::new();
     if let Presence::Silent { for_us } = presence(view, node) {
@@ -163,7 +162,7 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     notes.into_iter().map(|text| format!("{}: {text}", node.id)).collect()
 }
 
-/// What the cluster does without, until all members run a program that reads it.
+/// Describes the features that are unavailable until all members are upgraded.
 fn held_back(view: &ClusterView) -> Option<String> {
     let LogVersion { version, waits_for } = view.leader()?.status()?.log_version;
     let node = waits_for.filter(|_| version < SESSIONS_SINCE)?;
@@ -179,7 +178,8 @@ fn fault(fault: &ActiveFault) -> String {
     format!("fault {}: {}, since {}{by}{left}", fault.number, safe(&fault.text), clock(fault.since_us))
 }
 
-/// Which nodes accept faults, where the cluster allows that at all; in one process they always do.
+/// Lists the nodes that accept injected faults. Returns `None` if the cluster forbids faults, or
+/// runs in this process and therefore always accepts them.
 fn fault_injection(view: &ClusterView) -> Option<String> {
     let session = &view.session;
     if session.hosting == Hosting::InProcess || !(session.chaos_allowed || session.chaos) {
@@ -199,7 +199,7 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
     Some(format!("fault injection is allowed: {}; {faults} active", nodes.join(", ")))
 }
 
-/// Lines of at most [`COLUMNS`], broken between words, later ones indented.
+/// Wraps text at [`COLUMNS`] and indents the continuation lines.
 fn wrapped(indent: &str, text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = indent.to_owned();

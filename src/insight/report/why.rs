@@ -1,6 +1,4 @@
-//! The answer to `why` as one JSON document (`docs/reference/formats.md`, "Why").
-//!
-//! Not here: the answer itself (`insight/`).
+//! The JSON document for the `why` command (`docs/reference/formats.md`, "Why").
 
 use serde::Serialize;
 
@@ -9,21 +7,21 @@ use crate::insight::{self, Explanation};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Topic, grammar};
 
-/// Why something is as it is, for programs.
+/// A diagnosis in its JSON form.
 #[derive(Debug, Serialize)]
 pub struct WhyDocument {
     version: u32,
-    /// What was asked, as it is typed behind `why`.
+    /// The topic, written as the argument of `why`.
     about: String,
-    /// Whether the cluster takes writes.
+    /// The write status, such as `ok` or `stalled`.
     verdict: &'static str,
     reason: &'static str,
     text: String,
-    /// The command that fixes it.
+    /// The console command that fixes the problem.
     remedy: Option<String>,
-    /// What to do, in words.
+    /// The advice for the operator.
     next_step: Option<String>,
-    /// The command for that step, which may be one of the engine's own tool.
+    /// The suggested command, for this console or for the engine's command-line tool.
     command: Option<String>,
     evidence: Vec<String>,
     missing: Vec<MissingNode>,
@@ -36,7 +34,7 @@ struct MissingNode {
 }
 
 impl WhyDocument {
-    /// What is to be said of this topic.
+    /// Diagnoses a topic and builds its document.
     #[must_use]
     pub fn of(view: &ClusterView, topic: Topic) -> Self {
         Self::new(view, topic, &insight::answer(view, topic), "")

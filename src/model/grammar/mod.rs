@@ -1,13 +1,11 @@
-//! The grammar of operations, shared by the console's `:`, standard input and scripts.
+//! Parses and prints operations for the `:` prompt, standard input and scripts.
 //!
-//! One operation is one line. [`Grammar::help`] lists them, [`Grammar::parse`] reads one, [`Grammar::print`] writes one so
-//! that it reads back as the same. Words of the grammar may be written in any case. What follows `submit` and `read`
-//! belongs to the machine, so a [`Grammar`] is made for the [`CommandSet`] of one; the functions [`parse`], [`read_line`]
-//! and [`print()`] are those of the grammar for the machine that ships.
+//! Each operation is one line, and keywords are case-insensitive. Parsing a printed operation
+//! yields the same operation. Every error names the offending word, the expected input and an
+//! example.
 //!
-//! Kept true: `parse(&print(operation))` is `operation`; every error names the word, what was expected there and an
-//! example that works.
-//! Not here: what an operation does (`session/`), the machine's commands (`machine/`), how a line is edited (`tui/`).
+//! The state machine defines the arguments of `submit` and `read`, so a [`Grammar`] holds a
+//! [`CommandSet`]. The free functions use the default state machine.
 
 mod simulation;
 
@@ -32,33 +30,33 @@ pub const WAIT_TIMEOUT_US: u64 = 30_000_000;
 /// How long a console stays armed if no time is given, in microseconds of real time.
 pub const ARM_US: u64 = 15 * 60 * 1_000_000;
 
-/// A line is not an operation. Names the word, what was expected, and an example.
+/// A syntax error in an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{sentence}")]
 pub struct GrammarError {
-    /// A sentence for people, safe to print.
+    /// The sanitized error message.
     pub sentence: String,
-    /// Where the wrong word starts in the line, in bytes; the line's length if something is missing.
+    /// The byte offset of the offending word, or the line's length if an argument is missing.
     pub at: usize,
 }
 
-/// [`Grammar::read_line`] for the machine that ships.
+/// Calls [`Grammar::read_line`] for the default state machine.
 pub fn read_line(line: &str) -> Result<Option<Operation>, GrammarError> {
     Grammar::default().read_line(line)
 }
 
-/// [`Grammar::parse`] for the machine that ships.
+/// Calls [`Grammar::parse`] for the default state machine.
 pub fn parse(line: &str) -> Result<Operation, GrammarError> {
     Grammar::default().parse(line)
 }
 
-/// [`Grammar::print`] for the machine that ships.
+/// Calls [`Grammar::print`] for the default state machine.
 #[must_use]
 pub fn print(operation: &Operation) -> String {
     Grammar::default().print(operation)
 }
 
-/// The grammar for clusters that run one machine.
+/// The operation syntax for one type of state machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Grammar {
     commands: &'static dyn CommandSet,
@@ -71,19 +69,18 @@ impl Default for Grammar {
 }
 
 impl Grammar {
-    /// The grammar in which these commands follow `submit`, and these queries `read`.
+    /// Creates a grammar in which `commands` parses the arguments of `submit` and `read`.
     #[must_use]
     pub const fn new(commands: &'static dyn CommandSet) -> Self {
         Self { commands }
     }
 
-    /// The commands that follow `submit`.
     #[must_use]
     pub const fn commands(self) -> &'static dyn CommandSet {
         self.commands
     }
 
-    /// Every operation: how it is written, and what it does.
+    /// Returns the usage and description of every operation.
     pub fn help(self) -> impl Iterator<Item = (&'static str, Cow<'static, str>)> {
         HELP.iter().map(move |(usage, meaning)| {
             let examples = match usage.split(' ').next() {
@@ -95,7 +92,7 @@ impl Grammar {
         })
     }
 
-    /// Reads one line of a script: `None` for an empty line or a comment (`# …`).
+    /// Parses one line of a script. Returns `None` for an empty line or a `#` comment.
     pub fn read_line(self, line: &str) -> Result<Option<Operation>, GrammarError> {
         let trimmed = line.trim();
         if trimmed.starts_with('#') && trimmed.contains('\r') {
@@ -176,8 +173,8 @@ impl Grammar {
         Ok(operation)
     }
 
-    /// Writes an operation as [`Grammar::parse`] reads it. A command that the machine cannot describe in full, or a number
-    /// outside the grammar's limits, does not read back.
+    /// Formats an operation in the syntax of [`Grammar::parse`]. The result does not round-trip if
+    /// the state machine abbreviates the command or a number is out of range.
     #[must_use]
     pub fn print(self, operation: &Operation) -> String {
         match operation {
@@ -233,7 +230,7 @@ impl Grammar {
         }
     }
 
-    /// The example of an operation, completed with the machine's first one where it takes a command or a query.
+    /// Completes a `submit` or `read` example with the state machine's first example.
     fn example(self, example: &'static str) -> Cow<'static, str> {
         let examples = match example {
             SUBMIT => self.commands.command_examples(),
@@ -243,9 +240,9 @@ impl Grammar {
         Cow::Owned(format!("{example} {}", examples.first().copied().unwrap_or_default()))
     }
 
-    /// How to write a command or a query of the machine that was typed without `submit` or `read` before it.
+    /// Suggests the full syntax for a command or query that was typed without `submit` or `read`.
     fn without_verb(self, word: &str) -> Option<String> {
-        // Three letters, so that `del` is understood, and a slip in the word of an operation is not.
+        // A prefix needs three letters, so that `del` matches but a mistyped operation does not.
         let begins = |example: &&&str| {
             let first = example.split(' ').next().unwrap_or_default().to_ascii_lowercase();
             first == word || (word.len() >= 3 && first.starts_with(word))
@@ -286,7 +283,7 @@ fn print_rule(links: Links, rule: LinkRule) -> String {
     }
 }
 
-/// The words of one line, taken one after another.
+/// A parser that consumes one line word by word.
 struct Words<'a> {
     grammar: Grammar,
     line: &'a str,
@@ -311,7 +308,7 @@ impl<'a> Words<'a> {
         self.peek().is_none()
     }
 
-    /// Takes the next word if it is this one.
+    /// Consumes the next word if it equals `wanted`, ignoring case.
     fn take(&mut self, wanted: &str) -> bool {
         let is_it = self.peek().is_some_and(|word| word.eq_ignore_ascii_case(wanted));
         if is_it {
@@ -320,7 +317,7 @@ impl<'a> Words<'a> {
         is_it
     }
 
-    /// The next word, or what is missing.
+    /// Consumes the next word, or returns an error that names the `expected` argument.
     fn need(&mut self, expected: &str) -> Result<&'a str, GrammarError> {
         self.next().ok_or_else(|| self.missing(expected))
     }
@@ -346,13 +343,13 @@ impl<'a> Words<'a> {
         GrammarError { sentence, at: self.line.len() }
     }
 
-    /// `word` was taken last and is not expected there.
+    /// Builds the error for an unexpected `word` that was just consumed.
     fn wrong(&self, word: &str, expected: &str) -> GrammarError {
         let (shown, example) = (sanitize_str(word), self.grammar.example(self.example));
         self.about(word, format!("`{shown}`: expected {expected}, for example `{example}`"))
     }
 
-    /// `word` was taken last and has a wrong value.
+    /// Builds the error for an invalid value in the `word` that was just consumed.
     fn not_that(&self, word: &str, error: &ValueError) -> GrammarError {
         self.about(word, error.to_string())
     }
@@ -381,7 +378,7 @@ impl<'a> Words<'a> {
         if self.take("via") { self.node("the node to ask").map(Some) } else { Ok(None) }
     }
 
-    /// The rest of the line, which belongs to the machine, and where it starts.
+    /// Consumes the rest of the line for the state machine to parse. Also returns its byte offset.
     fn machine(&mut self, expected: &str) -> Result<(&'a str, usize), GrammarError> {
         if self.is_empty() {
             return Err(self.missing(expected));
@@ -410,7 +407,7 @@ impl<'a> Words<'a> {
         Ok(Operation::Read { query, via, level })
     }
 
-    /// The next word, read by a function of `values.rs`, which says what is wrong with it.
+    /// Consumes the next word and parses it with `read`.
     fn value<T>(&mut self, expected: &str, read: impl Fn(&str) -> Result<T, ValueError>) -> Result<T, GrammarError> {
         let word = self.need(expected)?;
         read(word).or_else(|error| {
@@ -446,7 +443,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// All that is left: there may be blanks in a list.
+    /// Parses the rest of the line as partition groups, which may contain spaces.
     fn groups(&mut self) -> Result<Vec<Vec<NodeId>>, GrammarError> {
         let rest = self.rest.trim_start();
         let (all, after) = rest.split_at(rest.trim_end().len());
@@ -620,7 +617,7 @@ impl<'a> Words<'a> {
         Ok(Operation::Arm { access, duration_us, reason })
     }
 
-    /// Links, and something that happens to a part of their messages.
+    /// Parses the links and the probability of a random network fault.
     fn by_chance(&mut self, rule: impl FnOnce(u32) -> LinkRule) -> Result<Operation, GrammarError> {
         let links = self.links()?;
         Ok(Operation::Link { links, rule: rule(self.chance()?) })

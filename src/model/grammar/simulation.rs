@@ -1,6 +1,4 @@
-//! How operations of simulated clusters are written.
-//!
-//! Not here: what they do (`model/simulation.rs`).
+//! Parses the operations that only simulated clusters support.
 
 use super::{GrammarError, Words};
 use crate::model::simulation::{Breakpoint, Release, SimulationOperation};
@@ -8,7 +6,7 @@ use crate::model::values::{self, ValueError};
 use crate::raft::{MessageKind, Role};
 use crate::transport::faults::MessagePattern;
 
-/// The most letters of a branch's name.
+/// The maximum length of a branch name.
 const NAME_MAX: usize = 24;
 
 const BREAKPOINTS: &str =
@@ -44,13 +42,13 @@ impl Words<'_> {
                     _ => return Err(self.wrong(word, "drop, twice or the end of the line")),
                 })
             }
-            // A word of `VERBS` that is missing here.
+            // This arm is reached only if a verb in `VERBS` has no parser.
             _ => return Err(self.no_such_command(verb, verb)),
         })
     }
 
     fn messages(&mut self) -> Result<MessagePattern, GrammarError> {
-        // The kind may stand first, as in a sentence: `RequestVote n2>n4`.
+        // The message type may precede the link, as in `RequestVote n2>n4`.
         let first = MessageKind::ALL.into_iter().find(|kind| self.take(kind.name()));
         Ok(MessagePattern { links: self.links()?, kind: if first.is_some() { first } else { self.kind()? } })
     }

@@ -104,7 +104,7 @@ fn every_line_that_is_promised_is_understood() {
     }
 }
 
-/// Lines, where the error is in them, and what it says.
+/// Asserts that each line fails to parse with the given byte offset and message.
 fn check_errors(table: &[(&str, usize, &str)]) {
     for (line, at, text) in table {
         let error = parse(line).expect_err(line);

@@ -1,4 +1,4 @@
-//! What an operation would take from a cluster.
+//! Tests for estimating whether an operation costs the leader or the quorum.
 
 use raft_tui::model::{RunState, grammar, impact};
 
@@ -6,7 +6,7 @@ use crate::support::views::healthy;
 
 #[test]
 fn the_loss_of_a_leader_or_a_majority_is_known_beforehand() {
-    // n3 leads five.
+    // The cluster has five nodes, and n3 is the leader.
     let view = healthy(5);
     for (line, leader, quorum) in [
         ("crash leader", true, false),
@@ -35,7 +35,6 @@ fn the_loss_of_a_leader_or_a_majority_is_known_beforehand() {
     }
 }
 
-/// It is forced because fewer than a majority run, as far as is known.
 #[test]
 fn a_forced_change_of_members_takes_the_quorum_if_it_had_to_be_forced() {
     let mut view = healthy(3);
@@ -45,7 +44,7 @@ fn a_forced_change_of_members_takes_the_quorum_if_it_had_to_be_forced() {
     let impact = impact::of(&view, &forced).expect("one of two runs");
     assert!(impact.quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
     assert_eq!(impact.wants, view.name.trim());
-    // Unforced it is refused, and a change that keeps the majority takes nothing.
+    // Neither a refused change nor one that keeps a majority has an impact.
     for line in ["member remove n2", "member force remove n1"] {
         assert_eq!(impact::of(&view, &grammar::parse(line).expect("it is one")), None, "{line}");
     }

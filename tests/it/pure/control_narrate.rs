@@ -13,7 +13,7 @@ fn happened(what: ClusterEventKind) -> ClusterEvent {
     ClusterEvent { number: 1, at_us: 0, what }
 }
 
-/// In n1, in term 8.
+/// Creates a Raft event on n1 in term 8.
 fn event(cause: Cause, kind: EventKind) -> ClusterEvent {
     happened(ClusterEventKind::Node { node: N1, event: Event { term: Term(8), cause, kind } })
 }

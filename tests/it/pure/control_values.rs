@@ -1,4 +1,4 @@
-//! The small words of the one grammar.
+//! Tests for parsing command arguments.
 
 use proptest::prelude::*;
 use raft_tui::model::values::{

@@ -1,4 +1,4 @@
-//! What is forecast of an operation, and whether it came true.
+//! Tests for forecasts and their evaluation.
 
 use raft_tui::insight::{Scorekeeper, expected, forecast, judge};
 use raft_tui::model::{
@@ -27,7 +27,7 @@ fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
 
 #[test]
 fn who_can_lead_and_whether_writes_go_on_is_known_beforehand() {
-    // n3 leads five.
+    // The cluster has five nodes, and n3 is the leader.
     let view = healthy(5);
     for (line, writes, can_lead, remedy) in [
         ("crash leader", "wait", "n1 n2 n4 n5", "restart n3"),
@@ -118,7 +118,7 @@ fn a_forecast_is_judged_by_what_was_seen() {
     assert!(matches!(late, Judgement::Right { in_time: Some(false), .. }), "{late:?}");
 }
 
-/// As it is after a crash of n3: n4 has won term 8, and committed its first entry.
+/// Returns a cluster in which n3 has crashed, and n4 has won term 8 and committed its first entry.
 fn succeeded() -> ClusterView {
     let mut view = crashed(healthy(5), &[3]);
     let mut next = leader(4, 5);
@@ -148,7 +148,7 @@ fn the_score_is_kept_from_what_a_session_sees() {
     let Some(Judgement::Right { seen, in_time: Some(true) }) = past.judged else { panic!("{past:?}") };
     assert_eq!((seen.leader, seen.waited_us), (Some((NodeId(4), Term(8))), 310_000));
 
-    // Nobody took over, for ever.
+    // The forecast is wrong if no new leader is ever elected.
     keeper.begins(2, &before, &crash);
     let mut after = crashed(healthy(5), &[3]);
     after.now_us += 60_000_000;
@@ -158,7 +158,7 @@ fn the_score_is_kept_from_what_a_session_sees() {
     let past = keeper.see(&mut after).expect("it shows");
     assert!(matches!(past.judged, Some(Judgement::Wrong { .. })), "{past:?}");
 
-    // Another node is gone too.
+    // The forecast is inconclusive if a second node crashes.
     keeper.begins(3, &before, &crash);
     keeper.event(&committed(before.now_us + 310_000));
     let past = keeper.see(&mut crashed(succeeded(), &[1])).expect("it shows");
@@ -178,7 +178,7 @@ fn the_score_is_kept_from_what_a_session_sees() {
     assert_eq!(view.forecast_log.score.undecided, 95);
 }
 
-/// Nodes that were down for a while have sent no probes: that says nothing about their links.
+/// Stopped nodes send no probes, which must not be mistaken for broken links.
 #[test]
 fn a_restart_is_forecast_after_a_long_time_too() {
     let mut view = crashed(healthy(5), &[1, 2, 3]);
@@ -193,7 +193,7 @@ fn a_restart_is_forecast_after_a_long_time_too() {
     assert_eq!((forecast.writes.name(), names(&forecast.can_lead)), ("wait", "n1 n4 n5".to_owned()));
 }
 
-/// The leader stays when all disks stall, and what was committed before does not count.
+/// The leader keeps its role when all disks stall, so earlier commits must not count as progress.
 #[test]
 fn writes_that_stop_under_the_same_leader_have_stopped() {
     let (before, stall) = (healthy(3), grammar::parse("stall-disk all").expect("it is one"));

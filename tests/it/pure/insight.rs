@@ -1,4 +1,4 @@
-//! The verdict on a cluster, who counts as up, and why writes wait.
+//! Tests for the write status, node presence and their explanations.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ fn name(view: &ClusterView) -> &'static str {
     verdict(view).name()
 }
 
-/// The leader's oldest entry has waited so long for a commit.
+/// Returns a cluster whose oldest uncommitted entry has waited for `us` microseconds.
 fn waits(us: u64) -> ClusterView {
     let mut view = healthy(3);
     change(&mut view.nodes[2], |own| {
@@ -72,10 +72,10 @@ fn a_node_counts_as_its_leader_hears_it() {
     change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 200);
     assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { for_us: 2_000_000.. }));
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
-    // It does not report here either: that is no news.
+    // The counts stay the same when the silent node also stops reporting to the console.
     view.nodes[0].reach.as_mut().expect("it is attached").age_us = Some(3_000_000);
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
-    // This one does not report here and answers its leader.
+    // n2 stops reporting to the console, but stays up because it responds to the leader.
     view.nodes[1].reach.as_mut().expect("it is attached").age_us = Some(3_000_000);
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
 }
@@ -89,7 +89,7 @@ fn while_voters_change_the_set_that_lacks_a_majority_is_named() {
     for node in [0, 3, 4] {
         view.nodes[node].run_state = RunState::Crashed { at_us: 0 };
     }
-    // Two of the three voters after the change run, but only two of the five before it.
+    // Two of the three new voters are running, but only two of the five old voters.
     let why = explain(&view).expect("it waits").reason;
     assert_eq!(why.brief(), "2 of 5 old voters running, 3 needed");
 }
@@ -114,13 +114,13 @@ fn a_leader_that_has_stepped_down_tells_since_when_there_is_none() {
         (own.status.role, own.status.leader) = (Role::Follower, None);
         own.metrics.since_leader_us = 2_000_000;
     });
-    // The others have not noticed.
+    // The followers have not noticed that the leader stepped down.
     assert_eq!(view.nodes[0].leader, Some(NodeId(3)));
     assert_eq!(verdict(&view), Verdict::Stalled { for_us: Some(2_000_000) });
     assert_eq!(sentence(&view), "writes stalled for 2.0s: no leader, an election is due");
 }
 
-/// A view in which anything may be wrong.
+/// Generates a view with random failures.
 fn any_view(seed: u64) -> ClusterView {
     let mut rng = Rng::new(seed);
     let views = [healthy, |_| partitioned(), |_| election(), |_| half_heard(), |_| fresh(), |_| busy(), |_| deaf()];
@@ -227,7 +227,7 @@ fn an_entry_that_waits_names_each_copy_that_is_missing_and_why() {
     };
     durable(&mut view, 2, 131);
     for place in [0, 1, 2] {
-        // A fifth of it is cluster time.
+        // At a pace of 1/5, 20 s of real time is 4 s of cluster time.
         change(&mut view.nodes[place], |own| own.metrics.unsynced_us = Some(20_000_000));
     }
     let disks = "the disks of n1 n2 n3 are slow (4.0s)";
@@ -282,18 +282,18 @@ fn only_what_this_session_may_do_is_offered() {
     assert!(!offers(&view), "who may only watch is not offered what would be refused");
 }
 
-/// Every disk of three nodes stalls.
+/// Returns a three-node cluster in which every disk is stalled.
 fn stalled_disks() -> ClusterView {
     let mut view = waits(4_200_000);
     for place in [0, 1, 2] {
-        // A fifth of it is cluster time.
+        // At a pace of 1/5, 20 s of real time is 4 s of cluster time.
         change(&mut view.nodes[place], |own| own.metrics.unsynced_us = Some(20_000_000));
     }
     view.faults = vec![fault("slow-disk all 4s")];
     view
 }
 
-/// Each node is cut off from all other nodes.
+/// Returns a cluster in which every node is isolated.
 fn all_apart() -> ClusterView {
     let mut view = deaf();
     view.links = vec![LinkState { links: Links::All, rule: LinkRule::Cut { kind: None } }];
@@ -301,7 +301,7 @@ fn all_apart() -> ClusterView {
     view
 }
 
-/// No leader after four elections.
+/// Returns a cluster that has no leader after four elections.
 fn split_votes() -> ClusterView {
     let mut view = election();
     for node in &mut view.nodes {
@@ -310,7 +310,7 @@ fn split_votes() -> ClusterView {
     view
 }
 
-/// Five nodes elsewhere, after a change.
+/// Returns an attached five-node cluster with `change` applied.
 fn elsewhere(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = attached();
     change(&mut view);

@@ -8,7 +8,7 @@ use raft_tui::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Rea
 
 use crate::support::views::{change, healthy};
 
-/// Three nodes, of which n3 leads. Without an engine, they are raft-tui's own.
+/// Returns three nodes led by n3. `None` selects the native engine.
 fn cluster(engine: Option<EngineKind>) -> ClusterView {
     let info = engine.map_or_else(EngineInfo::native, |engine| engine.with(EngineOptions::default()).info);
     ClusterView { engine: Arc::new(info), ..healthy(3) }

@@ -1,4 +1,4 @@
-//! Every cause that can be named: a view in, its sentence and the operation that mends it out.
+//! Tests the message and the remedy of every diagnosis.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use crate::support::views::{
     attached, broken_disks, busy, change, deaf, election, fresh, healthy, partitioned, runs, stopped,
 };
 
-/// A view after changes.
+/// Returns `view` with `change` applied.
 fn with(mut view: ClusterView, change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     change(&mut view);
     view
 }
 
-/// The same after one of its nodes has changed.
+/// Returns `view` with one node's report modified.
 fn node(view: ClusterView, number: usize, report: impl FnOnce(&mut OwnReport)) -> ClusterView {
     with(view, |view| change(&mut view.nodes[number - 1], report))
 }
@@ -36,7 +36,7 @@ fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
     view
 }
 
-/// All run, and no node has led for so long.
+/// Returns three running nodes that have had no leader for `since_us`.
 fn leaderless(since_us: u64) -> ClusterView {
     let mut view = healthy(3);
     for one in &mut view.nodes {
@@ -59,7 +59,7 @@ fn lossy(mut view: ClusterView) -> ClusterView {
     view
 }
 
-/// The oldest entry of n3 waits for a commit.
+/// Returns a cluster whose leader, n3, has entries waiting to commit.
 fn waiting() -> ClusterView {
     node(healthy(3), 3, |own| {
         own.metrics.uncommitted_us = Some(4_200_000);
@@ -67,7 +67,7 @@ fn waiting() -> ClusterView {
     })
 }
 
-/// n3 leads and knows this of n1.
+/// Returns a cluster in which the leader's progress record for n1 is modified.
 fn follower(know: impl FnOnce(&mut PeerStatus)) -> ClusterView {
     node(waiting(), 3, |own| know(&mut own.status.peers[0]))
 }
@@ -279,7 +279,7 @@ fn of_questions() -> Vec<Case> {
     ]
 }
 
-/// Three members of an engine that is polled, and reports roles and nothing else.
+/// Returns three polled members that report their Raft state but no metrics.
 fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = healthy(3);
     for node in &mut view.nodes {
@@ -338,7 +338,7 @@ fn the_state_is_unknown_as_soon_as_all_polls_fail() {
     assert_eq!(raft_tui::insight::up(&view), None);
 }
 
-/// The names of all reasons, from the source.
+/// Extracts the names of all `Reason` variants from the source code.
 fn names() -> Vec<String> {
     let source = include_str!("../../../src/insight/reason.rs");
     let names =

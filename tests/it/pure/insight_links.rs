@@ -1,4 +1,4 @@
-//! What is said of links, from what probes found and what is done on purpose.
+//! Tests for link diagnosis and maintenance warnings.
 
 use raft_tui::insight::{Reachability, UpkeepLimits, answer, broken_links, groups, link, spare, upkeep, verdict};
 use raft_tui::model::grammar::parse;
@@ -34,7 +34,7 @@ fn a_broken_link_between_followers_is_named_although_writes_go_on() {
     assert_eq!(why(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
     assert!(matches!(link(&view, N1, N2).reachability, Reachability::Closed { for_us: 9_000_000 }));
     assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
-    // If the leader fails, the other two cannot elect one.
+    // If the leader fails, the other two nodes cannot elect a new one.
     assert_eq!(spare(&view), 0);
     silence(&mut view, 2, 1, 9_000_000);
     assert_eq!(answer(&view, Topic::Writes).reason.missing_words(), "n1>n2 n2>n1 are blocked (no fault injected)");
@@ -75,7 +75,7 @@ fn what_was_not_measured_is_unknown() {
     assert_eq!(broken_links(&view), "");
     probe(&mut view);
     assert_eq!(link(&view, N1, N2).round_trip_us, Some(700));
-    // A node of an earlier release beside newer ones.
+    // Simulate n1 running an older release that sends no probes.
     view.nodes[0].surroundings.links.clear();
     view.nodes[1].surroundings.links.retain(|link| link.peer != N1);
     assert_eq!((link(&view, N1, N2).reachability, link(&view, N1, N2).round_trip_us), (Reachability::Unknown, None));
@@ -92,7 +92,7 @@ fn the_sides_of_a_partition_are_groups_that_reach_each_other_within() {
     };
     view.links = (1..=2).flat_map(|one| (3..=5).map(move |other| cut(one, other))).collect();
     assert_eq!(groups(&view), [vec![N1, N2], vec![NodeId(3), NodeId(4), NodeId(5)]]);
-    // One node that both sides reach joins them.
+    // A single working link joins the two sides into one group.
     view.links.retain(|link| *link != cut(2, 3));
     assert_eq!(groups(&view).len(), 1);
 }
@@ -113,7 +113,7 @@ fn what_needs_somebody_soon_is_named_with_its_figure() {
         raft_tui::model::AlarmKind::CertificateExpiry,
         String::new(),
     ));
-    // This one is short-lived, so its node raises no alarm.
+    // The certificate of n3 is short-lived, so n3 raises no alarm.
     view.nodes[2].surroundings.certificate_days = Some(6);
     view.nodes[0].surroundings.disk = Some(DiskSpace { free_bytes: 300 << 20, total_bytes: 1 << 40 });
     for (node, version) in ["0.1.0", "0.2.0", "0.2.0"].into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Recordings: what comes out is what went in; damage costs what is damaged; each moment is shown as it was.
+//! Tests for writing, reading and replaying recordings.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use raft_tui::tui::state::State;
 use crate::support::screen::Screen;
 use crate::support::views;
 
-/// A cluster at so many tenths of a second; each second another node crashes.
+/// Returns the cluster at `tenth` tenths of a second. Follower N crashes after N seconds.
 fn at(tenth: u64) -> ClusterView {
     let mut view = views::healthy(5);
     (view.now_us, view.real_us, view.version) = (tenth * 100_000, tenth * 100_000, tenth);
@@ -36,7 +36,7 @@ fn crash(node: u64) -> ClusterEvent {
     ClusterEvent { number: node, at_us: node * 1_000_000, what }
 }
 
-/// Six seconds, with an event before the first view that shows it.
+/// Records `tenths` views, with an event just before each of the first five full seconds.
 fn recorder(most_bytes: usize, tenths: u64) -> SessionRecorder {
     let mut recorder = SessionRecorder::new(most_bytes);
     for tenth in 0..tenths {
@@ -92,7 +92,7 @@ fn what_is_no_recording_says_what_to_do() {
     assert!(why.contains(&format!("in format {}", FORMAT + 1)) && why.contains("open it with that release"), "{why}");
 }
 
-/// The types in a recording are the program's own. When this fails, raise `FORMAT`, and bless it with BLESS=1.
+/// If this test fails, a recorded type has changed. Increase `FORMAT` and rerun with `BLESS=1`.
 #[test]
 fn recordings_of_this_format_can_be_read() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/recording.rtd");
@@ -107,7 +107,7 @@ fn recordings_of_this_format_can_be_read() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
-    /// Blocks that were not touched are read, and nothing else comes out.
+    /// Reading returns the intact blocks and never a corrupt one.
     #[test]
     fn damage_costs_what_is_damaged(place in any::<prop::sample::Index>(), length in 1_usize..200, with in any::<u8>(), cuts in any::<bool>()) {
         let whole = WHOLE.with(Clone::clone);
@@ -135,7 +135,7 @@ thread_local! {
     };
 }
 
-/// A console over a recording.
+/// Returns the dashboard state at the replay's current position.
 fn shown(replay: &Replay) -> State {
     let mut state = Screen::new(120, 40, views::healthy(5)).state;
     replay.show(&mut state);
@@ -240,7 +240,8 @@ fn each_branch_of_a_simulation_keeps_what_was_told_of_it() {
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
 }
 
-/// The frames of a cluster that is idle for `seconds`, then loses n1 without an event, and runs as long again.
+/// Renders a recording in which the cluster idles for `seconds`, loses n1 without an event, and
+/// then idles for the same time.
 fn cast(seconds: u64) -> Vec<(u64, String)> {
     let mut recorder = SessionRecorder::new(1 << 30);
     for second in 0..=2 * seconds {

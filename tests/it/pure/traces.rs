@@ -1,4 +1,4 @@
-//! Traces of nodes as a recording: what their lines say is on the screen, also those of another implementation.
+//! Tests for replaying node traces in the dashboard.
 
 use raft_tui::model::ClusterView;
 use raft_tui::model::grammar::Grammar;
@@ -20,7 +20,7 @@ fn screen(traces: Traces) -> (Replay, Screen) {
     (replay, screen)
 }
 
-/// The lines of `docs/reference/formats.md` that another implementation can write, in any order of its nodes.
+/// A minimal trace, as another Raft implementation could write it (`docs/reference/formats.md`).
 const FOREIGN: &str = r#"
 {"ev":"boot","node":"n1","at_us":0}
 {"ev":"boot","node":"n2","at_us":0}

@@ -1,4 +1,4 @@
-//! A cluster that has been through something, as the record of a session and the journals of its nodes have it.
+//! A sample cluster history, built from session observations and a node's journal.
 
 use raft_tui::insight::History;
 use raft_tui::model::milestones::{JournalEntry, JournalPart};
@@ -12,7 +12,7 @@ pub const BEGAN_UNIX_US: u64 = 1_797_951_600_000_000;
 
 const SECOND: u64 = 1_000_000;
 
-/// The journal of n1, which led for a minute before the session and was then ended.
+/// Returns the journal of n1, which led for a minute and shut down before the session began.
 pub fn journal() -> JournalPart {
     let entry = |before_s: u64, last: bool, what: ClusterEventKind| JournalEntry {
         unix_us: BEGAN_UNIX_US - before_s * SECOND,
@@ -35,8 +35,8 @@ pub fn journal() -> JournalPart {
     }
 }
 
-/// Five minutes after the session began: n1 led for 100 s and crashed, n3 leads since; n3>n5 was slow from 180 s to 220 s, and a
-/// disk is slow now.
+/// Returns a view with five minutes of history. n1 crashed at 100 s, the link n3>n5 was slow from
+/// 180 s to 220 s, and n2's disk has been slow since 280 s.
 pub fn lived() -> ClusterView {
     let mut history = History::default();
     history.journal(NodeId(1), journal(), BEGAN_UNIX_US, BEGAN_UNIX_US);

@@ -1,9 +1,9 @@
-//! What probes measured, for views that tests make by hand.
+//! Adds link probe measurements to test views.
 
 use raft_tui::model::{ClusterView, LinkMeasurements, ProbeCounts, ProbeLoss};
 use raft_tui::raft::NodeId;
 
-/// Gives all nodes probes that arrive, since a minute ago.
+/// Gives every link one minute of probe measurements without loss.
 pub fn probe(view: &mut ClusterView) {
     let ids: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
     for node in &mut view.nodes {
@@ -22,7 +22,7 @@ pub fn probe(view: &mut ClusterView) {
     }
 }
 
-/// Nothing has passed from one node to another for so long.
+/// Marks the link from `from` to `to` as having delivered nothing for `for_us`.
 pub fn silence(view: &mut ClusterView, from: u64, to: u64, for_us: u64) {
     let lost = ProbeLoss { lost: (for_us / 1_000_000).min(32) as u8, total: 32 };
     for (here, there) in [(to, from), (from, to)] {

@@ -1,4 +1,4 @@
-//! Pictures of clusters as a cluster would report them, for the tests of the console and its bench.
+//! Sample cluster views for the console's tests and benchmarks.
 
 use raft_tui::node::ClientOutcome;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use raft_tui::raft::{
 use super::board;
 
 pub const ALL: Capabilities = capabilities(Can::Yes);
-/// Of a cluster in this process.
+/// The capabilities of an in-process cluster.
 pub const LAB: Capabilities = Capabilities {
     pause: Can::No("nodes in this process cannot be paused one by one"),
     arm: Can::No("this console started the cluster: there is no need to arm"),
@@ -50,12 +50,12 @@ fn id(number: u64) -> NodeId {
     NodeId(number)
 }
 
-/// Runs of terms from (first index, term).
+/// Builds term runs from (first index, term) pairs.
 pub fn runs(runs: &[(u64, u64)]) -> Vec<TermRun> {
     runs.iter().map(|(first, term)| TermRun { first: Index(*first), term: Term(*term) }).collect()
 }
 
-/// What a follower of n3 reports in term 7, with a log up to 131.
+/// Returns the report of a follower of n3 in term 7, with a log up to index 131.
 pub fn report(number: u64) -> OwnReport {
     OwnReport {
         status: Status {
@@ -111,7 +111,7 @@ pub fn follower(number: u64) -> NodeView {
     NodeView::new(id(number), RunState::Running, Some(report(number)))
 }
 
-/// Changes what a node reports of itself.
+/// Modifies a node's report and rebuilds its view.
 pub fn change(node: &mut NodeView, change: impl FnOnce(&mut OwnReport)) {
     let mut own = *node.own.take().expect("it has reported");
     change(&mut own);
@@ -133,7 +133,7 @@ fn peer(number: u64, last: u64) -> PeerStatus {
     }
 }
 
-/// The leader of term 7 over so many nodes.
+/// Returns the leader of term 7 in a cluster of the given size.
 pub fn leader(number: u64, of: u64) -> NodeView {
     let mut node = follower(number);
     change(&mut node, |own| {
@@ -153,7 +153,7 @@ pub fn leader(number: u64, of: u64) -> NodeView {
     node
 }
 
-/// So many nodes under n3, all in step.
+/// Returns `count` fully replicated nodes led by n3, or by the last node if there are fewer.
 pub fn healthy(count: u64) -> ClusterView {
     let nodes = (1..=count).map(|number| if number == 3.min(count) { leader(number, count) } else { follower(number) });
     ClusterView {
@@ -197,13 +197,13 @@ pub fn healthy(count: u64) -> ClusterView {
     }
 }
 
-/// The same cluster, seen by another session.
+/// Returns `view` with its session state modified.
 pub fn in_session(mut view: ClusterView, change: impl FnOnce(&mut SessionView)) -> ClusterView {
     change(&mut view.session);
     view
 }
 
-/// Before the first leader, nothing in any log.
+/// Returns a new cluster with empty logs and no leader.
 pub fn fresh() -> ClusterView {
     let mut view = healthy(5);
     for node in &mut view.nodes {
@@ -224,7 +224,7 @@ pub fn fresh() -> ClusterView {
     view
 }
 
-/// Entries on their way: n2 is slow, n5 was crashed twelve seconds ago, a load runs.
+/// Returns a cluster under load, in which n2 is slow and n5 crashed twelve seconds ago.
 pub fn busy() -> ClusterView {
     let mut view = healthy(5);
     for node in &mut view.nodes {
@@ -271,7 +271,8 @@ pub fn busy() -> ClusterView {
     view
 }
 
-/// n5 was removed, and n6 takes the place of n2: it has two thirds of the log, or with `is_joint` all of it, and the voters change.
+/// Returns a cluster in which n6 is replacing n2, after n5 was removed. With `is_joint`, n6 has
+/// caught up and the configuration is joint. Otherwise n6 has two thirds of the log.
 pub fn replacing(is_joint: bool) -> ClusterView {
     let mut view = healthy(6);
     view.nodes.remove(4);
@@ -296,7 +297,7 @@ pub fn replacing(is_joint: bool) -> ClusterView {
     view
 }
 
-/// The leader was crashed; n4 asks for votes.
+/// Returns a cluster in which the leader has crashed and n4 is requesting votes.
 pub fn election() -> ClusterView {
     let mut view = healthy(5);
     let down = &mut view.nodes[2];
@@ -324,7 +325,7 @@ pub fn election() -> ClusterView {
     view
 }
 
-/// n3 leads and has heard nobody for five seconds.
+/// Returns a cluster whose leader, n3, has received no response for five seconds.
 pub fn deaf() -> ClusterView {
     let mut view = healthy(5);
     change(&mut view.nodes[2], |own| {
@@ -340,7 +341,7 @@ pub fn deaf() -> ClusterView {
     view
 }
 
-/// n1 and n2 are cut off; n1 still thinks that it leads, and both sides have written.
+/// Returns a cluster in which the stale leader n1 and n2 are cut off. Both sides have new entries.
 pub fn partitioned() -> ClusterView {
     let mut view = healthy(5);
     let cut_off = |status: &mut Status| {
@@ -386,7 +387,8 @@ pub fn partitioned() -> ClusterView {
     view
 }
 
-/// n2 lost part of its log and is not trusted; n4's disk failed; n1 gets a snapshot.
+/// Returns a cluster in which n1 is receiving a snapshot, n2 is quarantined and n4's disk has
+/// failed.
 pub fn broken_disks() -> ClusterView {
     let mut view = healthy(5);
     change(&mut view.nodes[0], |own| {
@@ -419,7 +421,7 @@ pub fn broken_disks() -> ClusterView {
     view
 }
 
-/// The clock stands still.
+/// Returns a cluster whose clock is stopped.
 pub fn stopped() -> ClusterView {
     let mut view = busy();
     view.stopped = true;
@@ -439,7 +441,7 @@ fn reach(number: u64, age_us: u64) -> Reach {
     }
 }
 
-/// Five nodes that run elsewhere under n3, all heard; the console only watches.
+/// Returns five healthy remote nodes led by n3, as seen by a read-only console.
 pub fn attached() -> ClusterView {
     let mut view = healthy(5);
     view.name = String::from("prod-eu");
@@ -454,7 +456,7 @@ pub fn attached() -> ClusterView {
     view
 }
 
-/// The same with n2's picture old, n4 paused, n5 silent, and two alarms.
+/// Returns an attached cluster with n2's report stale, n4 paused, n5 unreachable and two alarms.
 pub fn half_heard() -> ClusterView {
     let mut view = attached();
     view.nodes[1].reach = Some(reach(2, 3_200_000));
@@ -475,7 +477,7 @@ pub fn half_heard() -> ClusterView {
     view
 }
 
-/// Armed for a drill, with a fault of one's own and one of somebody else.
+/// Returns a cluster armed for a drill, with one fault from this session and one from another user.
 pub fn drill() -> ClusterView {
     let mut view = attached();
     view.session.mode =
@@ -511,7 +513,7 @@ pub fn drill() -> ClusterView {
     view
 }
 
-/// n5 was never heard.
+/// Returns an attached cluster in which n5 has never been reachable.
 pub fn never_heard() -> ClusterView {
     let mut view = attached();
     let why = String::from("no route to host");
@@ -520,7 +522,7 @@ pub fn never_heard() -> ClusterView {
         ..NodeView::new(id(5), RunState::Unreachable { since_us: 0, why }, None)
     };
     board::unheard(&mut view, 1, "no reports from n5");
-    // Its leader has not met it either.
+    // The leader has no progress record for n5 either.
     change(&mut view.nodes[2], |own| {
         own.status.peers.pop();
     });
@@ -539,7 +541,7 @@ fn message(from: u64, number: u64, kind: MessageKind) -> Cause {
     Cause::Message { from: id(from), number, kind }
 }
 
-/// n3 takes over from n1, which comes back.
+/// Returns the events in which n1 crashes, n3 is elected and n1 rejoins.
 fn takeover() -> Vec<Observation> {
     let vote = MessageKind::RequestVoteReply;
     vec![
@@ -607,7 +609,7 @@ fn takeover() -> Vec<Observation> {
     ]
 }
 
-/// What was observed while n3 took over from n1, and a while after.
+/// Returns the events of a failover from n1 to n3, followed by twelve writes.
 pub fn story() -> Vec<Observation> {
     let mut out = takeover();
     for step in 0..12u64 {
@@ -637,13 +639,13 @@ pub fn story() -> Vec<Observation> {
     out
 }
 
-/// An answer to operation 1.
+/// Returns a successful response to operation 1.
 pub fn applied() -> Observation {
     let answer = applied_answer(b"OK", 31_000);
     Observation::Answered { id: 1, answer }
 }
 
-/// Strings that try to do something to the terminal, or to hide.
+/// Strings with terminal control sequences or invisible characters.
 pub const HOSTILE: [&str; 10] = [
     "\x1b[2J\x1b[H cleared",
     "\x1b]52;c;cm0gLXJm\x07",
@@ -657,7 +659,7 @@ pub const HOSTILE: [&str; 10] = [
     "\x7f\u{2028}\u{2029}\u{85}",
 ];
 
-/// A view in which each text is hostile.
+/// Returns a view with `text` in every untrusted string field.
 pub fn hostile(text: &str) -> ClusterView {
     let mut view = busy();
     text.clone_into(&mut view.name);
@@ -668,7 +670,7 @@ pub fn hostile(text: &str) -> ClusterView {
     view
 }
 
-/// The same of a cluster that runs elsewhere: each text that another computer sends is hostile.
+/// Returns an attached view with `text` in every string that comes from a remote node.
 pub fn hostile_attached(text: &str) -> ClusterView {
     let mut view = drill();
     text.clone_into(&mut view.name);
