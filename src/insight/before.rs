@@ -14,7 +14,7 @@ use crate::raft::NodeId;
 const EVENTS_MAX: usize = 2_000;
 
 /// Identical fault events within this interval count as one fault that reached several nodes.
-const AT_ONCE_US: u64 = 1_000_000;
+const DUPLICATE_WINDOW_US: u64 = 1_000_000;
 
 impl History {
     /// Adds a node's journal, which was received at `now_unix_us`. Entries after the session's
@@ -33,7 +33,7 @@ impl History {
             }
         }
         before.events.sort_by_key(|event| event.unix_us);
-        tell_faults_once(&mut before.events);
+        dedup_faults(&mut before.events);
         let too_many = before.events.len().saturating_sub(EVENTS_MAX);
         before.events.drain(..too_many);
     }
@@ -48,14 +48,14 @@ impl History {
     }
 }
 
-fn tell_faults_once(events: &mut Vec<EarlierEvent>) {
-    let mut told: Vec<(u64, String)> = Vec::new();
+fn dedup_faults(events: &mut Vec<EarlierEvent>) {
+    let mut recent: Vec<(u64, String)> = Vec::new();
     events.retain(|event| {
-        let ClusterEventKind::Faults { what } = &event.happened.what else { return true };
-        told.retain(|(at, _)| event.unix_us.saturating_sub(*at) < AT_ONCE_US);
-        let is_new = !told.iter().any(|(_, known)| known == what);
+        let ClusterEventKind::Faults { what: text } = &event.happened.what else { return true };
+        recent.retain(|(at, _)| event.unix_us.saturating_sub(*at) < DUPLICATE_WINDOW_US);
+        let is_new = !recent.iter().any(|(_, known)| known == text);
         if is_new {
-            told.push((event.unix_us, what.clone()));
+            recent.push((event.unix_us, text.clone()));
         }
         is_new
     });

@@ -6,8 +6,8 @@ use super::reason::Hold;
 use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
 use crate::raft::NodeId;
 
-pub(super) fn phrase(cause: Cause, names: &str, is_one: bool) -> String {
-    let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
+pub(super) fn describe_cause(cause: Cause, names: &str, is_singular: bool) -> String {
+    let (is, has) = if is_singular { ("is", "has") } else { ("are", "have") };
     match cause {
         Cause::PeerCertificate => format!("the peer certificate of {names} is not valid"),
         Cause::PeerAddress => format!("the member list has a wrong address for {names}"),
@@ -54,7 +54,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the reported problems of all members that match `test`.
-    pub(super) fn reported(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, Hold)> {
+    pub(super) fn reported_problems(&self, test: impl Fn(Cause) -> bool) -> Vec<(NodeId, Hold)> {
         let all = self.view.nodes.iter().flat_map(|node| self.causes(node).into_iter().map(|cause| (node.id, cause)));
         all.filter(|(_, cause)| test(*cause)).map(|(node, cause)| (node, Hold::Reported(cause))).collect()
     }
@@ -69,27 +69,27 @@ impl Evidence<'_> {
     /// Adds the members' reported problems to `found`, skipping symptoms of problems already
     /// listed.
     pub(super) fn add_causes(&self, found: &mut Vec<(NodeId, Hold)>) {
-        for problem in self.reported(|cause| !cause.is_secondary()) {
-            found.retain(|(node, hold)| *node != problem.0 || *hold != Hold::NotServing);
+        for problem in self.reported_problems(|cause| !cause.is_secondary()) {
+            found.retain(|(node, issue)| *node != problem.0 || *issue != Hold::NotServing);
             if !found.contains(&problem) {
                 found.push(problem);
             }
         }
-        let is_cluster_healthy = found.is_empty() && self.witness().is_some();
-        for (node, hold) in self.reported(Cause::is_secondary) {
+        let is_cluster_healthy = found.is_empty() && self.commit_source().is_some();
+        for (node, issue) in self.reported_problems(Cause::is_secondary) {
             let is_explained = found.iter().any(|(other, _)| *other == node);
-            if !is_explained && (is_cluster_healthy || hold == Hold::Reported(Cause::Stuck)) {
-                found.push((node, hold));
+            if !is_explained && (is_cluster_healthy || issue == Hold::Reported(Cause::Stuck)) {
+                found.push((node, issue));
             }
         }
     }
 
-    pub(super) fn step_against(&self, cause: Cause, node: NodeId) -> NextStep {
+    pub(super) fn step_for_cause(&self, cause: Cause, node: NodeId) -> NextStep {
         // The usual advice for `NotReady` assumes missing peers, so skip it for a connected member.
-        let is_up = self.view.node(node).is_some_and(|it| self.presence(it) == Presence::Up);
+        let is_up = self.view.node(node).is_some_and(|member| self.presence(member) == Presence::Up);
         let step = self.procedure(Repair::Fix(cause), node).filter(|_| !(is_up && cause == Cause::NotReady));
         step.unwrap_or_else(|| {
-            NextStep::say(match cause {
+            NextStep::new(match cause {
                 Cause::Stuck => format!("the cause is unknown: read the log of {node}, and check its disk and the network from the leader to its peer port"),
                 Cause::NotReady => format!("read the log of {node}: it may be overloaded, or have reached its limit of open files"),
                 _ => format!("the cause is unknown: read the log of {node}"),

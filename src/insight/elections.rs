@@ -10,7 +10,7 @@ use crate::raft::event::StepDownReason;
 use crate::raft::{EventKind, NodeId, Term};
 
 /// Leader changes older than this, in cluster time, are ignored.
-const LATELY_US: u64 = 120_000_000;
+const RECENT_WINDOW_US: u64 = 120_000_000;
 
 /// The window in which repeated elections or restarts are worth a warning.
 const WARNING_WINDOW_US: u64 = 60_000_000;
@@ -23,9 +23,9 @@ const FLAPPING: [(usize, u64); 2] = [(5, WARNING_WINDOW_US), (4, 20_000_000)];
 const REPEATED_RESTARTS: usize = 3;
 
 /// Leader changes are frequent if a process has seen at least this many, on average less than
-/// [`FREQUENT_EVERY_US`] apart.
+/// [`FREQUENT_INTERVAL_US`] apart.
 const FREQUENT_CHANGES: u64 = 3;
-const FREQUENT_EVERY_US: u64 = 600_000_000;
+const FREQUENT_INTERVAL_US: u64 = 600_000_000;
 
 /// The winner and the age of one election.
 #[derive(Clone, Copy)]
@@ -50,12 +50,13 @@ impl Evidence<'_> {
     /// All known elections, by term.
     pub(super) fn elections(&self) -> BTreeMap<Term, Election> {
         let view = self.view;
-        let seen = view.past.leaders.iter().enumerate().map(|(place, led)| {
-            let is_exact = place > 0 || view.session.hosting != Hosting::Attached;
+        let observed = view.past.leaders.iter().enumerate().map(|(position, led)| {
+            let is_exact = position > 0 || view.session.hosting != Hosting::Attached;
             (led.term, Election { leader: led.leader, ago_us: view.now_us.saturating_sub(led.since_us), is_exact })
         });
         let won = self.journal().filter(|(_, event, _)| event.kind == EventKind::BecameLeader);
-        seen.chain(won.map(|(leader, event, ago_us)| (event.term, Election { leader, ago_us, is_exact: true })))
+        observed
+            .chain(won.map(|(leader, event, ago_us)| (event.term, Election { leader, ago_us, is_exact: true })))
             .collect()
     }
 
@@ -74,37 +75,39 @@ impl Evidence<'_> {
 
     /// Explains recent leader changes, or reports a stable leader. Returns `None` if neither
     /// applies.
-    pub(super) fn why_leaders_change(&self) -> Option<Reason> {
-        let lately = self.changes_within(LATELY_US);
+    pub(super) fn explain_leaders_change(&self) -> Option<Reason> {
+        let recent = self.changes_within(RECENT_WINDOW_US);
         let counted = self.counted_changes();
-        let frequent = counted.filter(|(times, us)| *times >= FREQUENT_CHANGES && us / times < FREQUENT_EVERY_US);
+        let frequent = counted.filter(|(times, us)| *times >= FREQUENT_CHANGES && us / times < FREQUENT_INTERVAL_US);
         let (times, within_us) = match frequent {
-            _ if lately.len() >= 2 => (lately.len(), lately.iter().copied().max()?),
+            _ if recent.len() >= 2 => (recent.len(), recent.iter().copied().max()?),
             Some((times, within_us)) => (times as usize, within_us),
             None => {
                 let (_, last) = self.elections().pop_last()?;
                 let leads = self.leader().is_some_and(|leader| leader.id == last.leader);
-                let (leader, for_us, at_least) = (last.leader, last.ago_us, !last.is_exact);
+                let leader = last.leader;
+                let for_us = last.ago_us;
+                let at_least = !last.is_exact;
                 return leads.then_some(Reason::LeaderStays { leader, for_us, at_least, counted });
             }
         };
-        let why = self.lost_terms().first().map(|(_, _, why)| *why);
-        let missing = why.map_or_else(|| self.hindrances(), |why| self.hinders(why));
-        Some(Reason::LeadersChange { times, within_us, why, missing })
+        let reason = self.lost_terms().first().map(|(_, _, reason)| *reason);
+        let missing = reason.map_or_else(|| self.election_triggers(), |reason| self.step_down_causes(reason));
+        Some(Reason::LeadersChange { times, within_us, why: reason, missing })
     }
 
     /// Returns the link and disk problems that can trigger elections.
-    fn hindrances(&self) -> Vec<(NodeId, Hold)> {
-        let disks = self.view.nodes.iter().filter_map(|node| Some((node.id, self.disk_trouble(node)?)));
-        disks.chain(self.broken(None)).collect()
+    fn election_triggers(&self) -> Vec<(NodeId, Hold)> {
+        let disks = self.view.nodes.iter().filter_map(|node| Some((node.id, self.disk_problem(node)?)));
+        disks.chain(self.broken_links(None)).collect()
     }
 
     /// Returns a problem if the node has restarted several times in the last minute.
     pub(super) fn restarts(&self, node: NodeId) -> Option<Hold> {
         let started = self.journal().filter(|(.., ago_us)| *ago_us < WARNING_WINDOW_US);
         let mut epochs: Vec<_> = started
-            .filter_map(|(of, event, _)| match event.kind {
-                EventKind::Started { epoch, .. } if of == node && epoch.0 > 1 => Some(epoch),
+            .filter_map(|(source, event, _)| match event.kind {
+                EventKind::Started { epoch, .. } if source == node && epoch.0 > 1 => Some(epoch),
                 EventKind::PeerRestarted { peer, epoch } if peer == node => Some(epoch),
                 _ => None,
             })
@@ -118,12 +121,12 @@ impl Evidence<'_> {
 /// Returns the number of recent unplanned elections, if it reaches a flapping threshold.
 #[must_use]
 pub fn flapping(view: &ClusterView) -> Option<usize> {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let handed_over = EventKind::SteppedDown { why: StepDownReason::HandedOver };
     FLAPPING.into_iter().find_map(|(limit, window_us)| {
-        let planned = seen.journal().filter(|(_, event, ago_us)| event.kind == handed_over && *ago_us < window_us);
-        let unplanned = seen.changes_within(window_us).len().saturating_sub(planned.count());
-        let counted = seen.counted_changes().filter(|(_, within_us)| *within_us < window_us);
+        let planned = evidence.journal().filter(|(_, event, ago_us)| event.kind == handed_over && *ago_us < window_us);
+        let unplanned = evidence.changes_within(window_us).len().saturating_sub(planned.count());
+        let counted = evidence.counted_changes().filter(|(_, within_us)| *within_us < window_us);
         Some(unplanned.max(counted.map_or(0, |(times, _)| times as usize))).filter(|times| *times >= limit)
     })
 }

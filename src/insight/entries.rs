@@ -3,14 +3,14 @@
 //! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
 use super::evidence::{Evidence, Presence};
-use super::indirect::unreachable;
+use super::indirect::unreachable_problem;
 use super::reason::{Hold, Reason};
 use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
 
 /// The replication progress of one entry toward a quorum.
-struct Copies {
+struct ReplicaCount {
     have: usize,
     needed: usize,
     missing: Vec<(NodeId, Hold)>,
@@ -19,30 +19,31 @@ struct Copies {
 impl Evidence<'_> {
     /// Explains the commit status of an entry. Returns `None` if that needs a missing leader
     /// report.
-    pub(super) fn why_not_committed(&self, index: Index) -> Option<Reason> {
-        if let Some(reason) = self.why_replaced(index) {
+    pub(super) fn explain_not_committed(&self, index: Index) -> Option<Reason> {
+        if let Some(reason) = self.explain_replaced(index) {
             return Some(reason);
         }
-        if self.witness()?.commit? >= index {
+        if self.commit_source()?.commit? >= index {
             return Some(Reason::Committed { index });
         }
         let leader = self.leader()?;
         let last = leader.last?.index;
-        Some(if index > last { Reason::NotWritten { index, last } } else { self.why_leader_waits(leader, index) })
+        Some(if index > last { Reason::NotWritten { index, last } } else { self.explain_leader_waits(leader, index) })
     }
 
     /// Detects an entry at `index` that a later leader has overwritten or will overwrite.
-    fn why_replaced(&self, index: Index) -> Option<Reason> {
+    fn explain_replaced(&self, index: Index) -> Option<Reason> {
         let leader = self.leader()?;
-        let mine = leader.term_at(index);
+        let leader_term = leader.term_at(index);
         // Terms cannot be compared if the leader has compacted the entry.
-        let is_known = mine.is_some() || leader.last.is_some_and(|last| last.index < index);
+        let is_known = leader_term.is_some() || leader.last.is_some_and(|last| last.index < index);
         let other = |node: &&NodeView| {
-            let theirs = node.term_at(index).filter(|theirs| is_known && Some(*theirs) < leader.term);
-            theirs.is_some() && theirs != mine && node.commit.is_some_and(|commit| commit < index)
+            let node_term = node.term_at(index).filter(|node_term| is_known && Some(*node_term) < leader.term);
+            node_term.is_some() && node_term != leader_term && node.commit.is_some_and(|commit| commit < index)
         };
         if let Some(node) = self.view.nodes.iter().filter(|node| node.id != leader.id).find(other) {
-            let (by, term) = (Some(leader.id), leader.term?);
+            let by = Some(leader.id);
+            let term = leader.term?;
             return Some(Reason::Replaced { index, node: node.id, by, term, is_gone: false });
         }
         self.view.nodes.iter().find_map(|node| {
@@ -53,64 +54,74 @@ impl Evidence<'_> {
     }
 
     /// Whether a node still calls itself leader although another one leads a newer term.
-    pub(super) fn why_deposed(&self, node: &NodeView, leader: &NodeView) -> Option<Reason> {
-        let (term, newer) = (node.term?, leader.term?);
-        if node.role != Some(Role::Leader) || term >= newer || !self.reports(node) {
+    pub(super) fn explain_deposed(&self, node: &NodeView, leader: &NodeView) -> Option<Reason> {
+        let term = node.term?;
+        let newer = leader.term?;
+        if node.role != Some(Role::Leader) || term >= newer || !self.is_reporting(node) {
             return None;
         }
         let from = node.commit.map(|commit| (commit.0 + 1..=node.last.map_or(0, |last| last.index.0)).map(Index));
-        let from = from.and_then(|mut own| own.find(|index| node.term_at(*index) != leader.term_at(*index)));
+        let from = from.and_then(|mut indexes| indexes.find(|index| node.term_at(*index) != leader.term_at(*index)));
         Some(Reason::Deposed { node: node.id, term, leader: leader.id, newer, from })
     }
 
     /// Explains why the leader has not yet committed the entry at `index`.
-    pub(super) fn why_leader_waits(&self, leader: &NodeView, index: Index) -> Reason {
+    pub(super) fn explain_leader_waits(&self, leader: &NodeView, index: Index) -> Reason {
         let view = self.view;
         let reaches = |voter: NodeId| {
             voter == leader.id
-                || self.counts(leader, voter) && self.silence_us(voter).is_none_or(|us| us <= self.patience_us)
+                || (self.counts_toward_quorum(leader, voter)
+                    && self.silence_us(voter).is_none_or(|us| us <= self.max_election_timeout_us))
         };
         if view.knows_voters() && !view.members.is_majority(reaches) {
             if view.nodes.iter().all(|node| !self.reaches_majority(node)) {
-                return self.apart(view.quorum());
+                return self.explain_partition(view.quorum());
             }
             let voters = view.members.weakest(reaches);
             let missing = voters.iter().copied().filter(|voter| !reaches(*voter));
-            let missing: Vec<_> = missing.filter_map(|voter| Some((voter, self.hold(leader, voter, None)?))).collect();
-            let (reaches, needed) = (voters.iter().filter(|voter| reaches(**voter)).count(), voters.len() / 2 + 1);
-            let (term, half) = (leader.term, self.half(voters));
+            let missing: Vec<_> =
+                missing.filter_map(|voter| Some((voter, self.replication_problem(leader, voter, None)?))).collect();
+            let reaches = voters.iter().filter(|voter| reaches(**voter)).count();
+            let needed = voters.len() / 2 + 1;
+            let term = leader.term;
+            let half = self.voter_set(voters);
             return Reason::LeaderCutOff { leader: leader.id, term, half, reaches, needed, missing };
         }
-        let (copies, half) = self.copies(leader, index);
-        let Copies { have, needed, missing } = copies;
+        let (copies, half) = self.count_replicas(leader, index);
+        let ReplicaCount { have, needed, missing } = copies;
         if have < needed {
             return Reason::NotReplicated { half, index, have, needed, missing };
         }
-        let (term, own) = (leader.term_at(index), first_of_own_term(leader));
-        if let Some((term, own)) = term.zip(own).filter(|(_, own)| *own > index) {
-            let Copies { have, needed, missing } = self.copies(leader, own).0;
+        let term = leader.term_at(index);
+        let term_start = first_of_own_term(leader);
+        if let Some((term, term_start)) = term.zip(term_start).filter(|(_, term_start)| *term_start > index) {
+            let ReplicaCount { have, needed, missing } = self.count_replicas(leader, term_start).0;
             // Report slow disks as the cause, regardless of which entry is waiting.
-            if have < needed && !missing.is_empty() && missing.iter().all(|(_, hold)| matches!(hold, Hold::Disk { .. }))
+            if have < needed
+                && !missing.is_empty()
+                && missing.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. }))
             {
-                return Reason::NotReplicated { half, index: own, have, needed, missing };
+                return Reason::NotReplicated { half, index: term_start, have, needed, missing };
             }
             if have < needed {
-                return Reason::EarlierTerm { index, term, own, have, needed, missing };
+                return Reason::EarlierTerm { index, term, own: term_start, have, needed, missing };
             }
         }
         Reason::Committing { index }
     }
 
-    fn copies(&self, leader: &NodeView, index: Index) -> (Copies, super::reason::Half) {
+    fn count_replicas(&self, leader: &NodeView, index: Index) -> (ReplicaCount, super::reason::Half) {
         let has = |voter: NodeId| match leader.follower(voter) {
             Some(follower) => follower.counted && follower.match_index >= Some(index),
             None => voter == leader.id && durable(leader) >= Some(index),
         };
         let voters = self.view.members.weakest(has);
         let lacks = voters.iter().copied().filter(|voter| !has(*voter));
-        let missing = lacks.filter_map(|voter| Some((voter, self.hold(leader, voter, Some(index))?))).collect();
-        let (have, needed) = (voters.iter().filter(|voter| has(**voter)).count(), voters.len() / 2 + 1);
-        (Copies { have, needed, missing }, self.half(voters))
+        let missing =
+            lacks.filter_map(|voter| Some((voter, self.replication_problem(leader, voter, Some(index))?))).collect();
+        let have = voters.iter().filter(|voter| has(**voter)).count();
+        let needed = voters.len() / 2 + 1;
+        (ReplicaCount { have, needed, missing }, self.voter_set(voters))
     }
 
     fn reaches_majority(&self, node: &NodeView) -> bool {
@@ -120,42 +131,48 @@ impl Evidence<'_> {
 
     /// Returns the problem that keeps a node from acknowledging entries up to `index`, which
     /// defaults to the leader's last entry. Returns `None` if the node is up to date.
-    pub(super) fn hold(&self, leader: &NodeView, node: NodeId, index: Option<Index>) -> Option<Hold> {
+    pub(super) fn replication_problem(&self, leader: &NodeView, node: NodeId, index: Option<Index>) -> Option<Hold> {
         let view = self.view;
-        let it = view.node(node)?;
-        if let Some(hold) = self.hold_of_presence(it) {
-            return Some(hold);
+        let member = view.node(node)?;
+        if let Some(problem) = self.presence_problem(member) {
+            return Some(problem);
         }
-        let ways = [(leader.id, node), (node, leader.id)];
-        let ways = ways.into_iter().filter(|(from, to)| from != to);
-        if let Some((from, to)) = ways.clone().find(|(from, to)| view.is_cut(*from, *to)) {
+        let directions = [(leader.id, node), (node, leader.id)];
+        let directions = directions.into_iter().filter(|(from, to)| from != to);
+        if let Some((from, to)) = directions.clone().find(|(from, to)| view.is_cut(*from, *to)) {
             return Some(Hold::Cut { from, to });
         }
-        let faulty = ways.clone().find_map(|(from, to)| self.fault_hold(from, to));
-        let broken: Vec<_> = ways.filter(|(from, to)| self.is_broken(*from, *to)).collect();
+        let faulty = directions.clone().find_map(|(from, to)| self.link_fault_problem(from, to));
+        let broken: Vec<_> = directions.filter(|(from, to)| self.is_broken(*from, *to)).collect();
         let of_network = match broken[..] {
             [] => None,
             _ if let Some(cause) = self.disabling_cause(node) => Some(cause),
-            [(from, to)] => Some(self.broken_hold(from, to)),
+            [(from, to)] => Some(self.broken_link_problem(from, to)),
             _ => Some(Hold::Isolated { leader: leader.id }),
         };
-        if let Presence::Silent { for_us } = self.presence(it) {
+        if let Presence::Silent { for_us } = self.presence(member) {
             // Prefer a specific cause of the silence, such as a stalled disk that the node reports.
             let excluded = || Some(Hold::Excluded { kind: self.exclusion(node)? });
-            let cause =
-                self.disabling_cause(node).or_else(|| self.disk_hold(it)).or(faulty).or_else(excluded).or(of_network);
-            return Some(cause.or_else(|| unreachable(it, Some(for_us))).unwrap_or(Hold::Silent { for_us }));
+            let cause = self
+                .disabling_cause(node)
+                .or_else(|| self.blocked_disk_problem(member))
+                .or(faulty)
+                .or_else(excluded)
+                .or(of_network);
+            return Some(
+                cause.or_else(|| unreachable_problem(member, Some(for_us))).unwrap_or(Hold::Silent { for_us }),
+            );
         }
         // A polled member without a leader may not appear silent, because it still sends vote
         // requests.
-        let leaderless = self.is_leaderless(it).then(|| self.disabling_cause(node).unwrap_or(Hold::Leaderless));
-        if let Some(hold) = of_network.filter(|_| it.vitals.polling.is_some()).or(leaderless) {
-            return Some(hold);
+        let leaderless = self.is_leaderless(member).then(|| self.disabling_cause(node).unwrap_or(Hold::Leaderless));
+        if let Some(problem) = of_network.filter(|_| member.vitals.polling.is_some()).or(leaderless) {
+            return Some(problem);
         }
         let is_about_log =
             |cause: &Cause| matches!(cause, Cause::LogError | Cause::CatchingUp | Cause::Defragmenting | Cause::Stuck);
-        if let Some(cause) = self.causes(it).into_iter().find(is_about_log) {
-            return self.disk_trouble(it).or(Some(Hold::Reported(cause)));
+        if let Some(cause) = self.causes(member).into_iter().find(is_about_log) {
+            return self.disk_problem(member).or(Some(Hold::Reported(cause)));
         }
         if self.is_quarantined(leader, node) {
             return Some(Hold::Quarantined);
@@ -165,14 +182,14 @@ impl Evidence<'_> {
         {
             return Some(Hold::snapshot(sent));
         }
-        let has = follower.map_or_else(|| durable(it), |follower| follower.match_index);
+        let has = follower.map_or_else(|| durable(member), |follower| follower.match_index);
         let wanted = index.or_else(|| leader.last.map(|last| last.index))?;
         let entries = wanted.0.saturating_sub(has?.0);
         if entries == 0 {
             return None;
         }
-        if let Some(hold) = self.disk_trouble(it) {
-            return Some(hold);
+        if let Some(problem) = self.disk_problem(member) {
+            return Some(problem);
         }
         Some(faulty.unwrap_or_else(|| match follower {
             Some(one) if one.mode == Some(ProgressMode::Probe) => Hold::Probing { entries },
@@ -197,10 +214,10 @@ pub(super) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
 }
 
 /// Returns a problem if a node's state machine lags far behind its commit index.
-pub(super) fn applies(node: &NodeView) -> Option<Hold> {
+pub(super) fn apply_lag(node: &NodeView) -> Option<Hold> {
     let entries = node.commit?.0.saturating_sub(node.applied?.0);
-    (entries > APPLIES_AT_ONCE).then_some(Hold::Applying { entries })
+    (entries > APPLY_LAG_MAX).then_some(Hold::Applying { entries })
 }
 
 /// The largest normal number of committed entries waiting to be applied.
-const APPLIES_AT_ONCE: u64 = 256;
+const APPLY_LAG_MAX: u64 = 256;

@@ -12,10 +12,10 @@ use crate::model::{AlarmKind, Backlog, Cause, ClusterView, NodeView, ReadProbe, 
 use crate::raft::{NodeId, Role, TICK_US};
 
 /// The real-time age at which a report is outdated. Streaming nodes report every 50 ms.
-const OLD_US: u64 = 1_000_000;
+const STALE_REPORT_US: u64 = 1_000_000;
 
 /// The number of poll intervals after which a polled member's report is outdated.
-const OLD_POLLS: u64 = 3;
+const STALE_REPORT_POLLS: u64 = 3;
 
 /// A disk is slow if its median sync time reaches the election timeout divided by this value, which
 /// is about one heartbeat interval.
@@ -71,9 +71,9 @@ pub(super) struct Evidence<'a> {
     pub(super) silent_us: Option<u64>,
     /// The longest election timeout. A healthy cluster never goes longer without a leader or a
     /// commit.
-    pub(super) patience_us: u64,
+    pub(super) max_election_timeout_us: u64,
     /// The age at which a report is outdated.
-    pub(super) old_us: u64,
+    pub(super) stale_after_us: u64,
 }
 
 pub(super) fn age_us(node: &NodeView) -> u64 {
@@ -86,9 +86,9 @@ impl<'a> Evidence<'a> {
         let every_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.every_us)).max();
         Self {
             view,
-            old_us: OLD_US.max(OLD_POLLS.saturating_mul(every_us.unwrap_or(0))),
+            stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(every_us.unwrap_or(0))),
             silent_us: reported.map(age_us).min(),
-            patience_us: 2 * impact::shortest_election_timeout(&view.nodes) * TICK_US,
+            max_election_timeout_us: 2 * impact::shortest_election_timeout(&view.nodes) * TICK_US,
         }
     }
 
@@ -100,11 +100,11 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn has_current_report(&self) -> bool {
-        self.silent_us.is_some_and(|us| us < self.old_us) && self.reporting().next().is_some()
+        self.silent_us.is_some_and(|us| us < self.stale_after_us) && self.reporting().next().is_some()
     }
 
     /// Returns the real time between the node's report and the newest report of any node.
-    fn behind_us(&self, node: &NodeView) -> u64 {
+    fn report_lag_us(&self, node: &NodeView) -> u64 {
         age_us(node).saturating_sub(self.silent_us.unwrap_or(0))
     }
 
@@ -115,18 +115,18 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the cluster time between the node's report and the newest report of any node.
-    pub(super) fn behind_cluster_us(&self, node: &NodeView) -> u64 {
-        self.cluster_us(self.behind_us(node))
+    pub(super) fn report_lag_cluster_us(&self, node: &NodeView) -> u64 {
+        self.cluster_us(self.report_lag_us(node))
     }
 
     /// Whether a node's last report is current. A single failed poll invalidates a polled report.
-    pub(super) fn reports(&self, node: &NodeView) -> bool {
+    pub(super) fn is_reporting(&self, node: &NodeView) -> bool {
         let has_poll_failed = node.vitals.polling.is_some() && matches!(node.run_state, RunState::Unreachable { .. });
-        node.role.is_some() && may_run(node) && !has_poll_failed && self.behind_us(node) < self.old_us
+        node.role.is_some() && may_run(node) && !has_poll_failed && self.report_lag_us(node) < self.stale_after_us
     }
 
     pub(super) fn reporting(&self) -> impl Iterator<Item = &'a NodeView> + '_ {
-        self.view.nodes.iter().filter(|node| self.reports(node))
+        self.view.nodes.iter().filter(|node| self.is_reporting(node))
     }
 
     /// Returns the leader with the highest term among the nodes with a current report.
@@ -136,10 +136,10 @@ impl<'a> Evidence<'a> {
 
     /// Returns the best source for the commit index: the leader, or the most advanced follower if
     /// the leader has no current report.
-    pub(super) fn witness(&self) -> Option<&'a NodeView> {
+    pub(super) fn commit_source(&self) -> Option<&'a NodeView> {
         // Ignore followers whose leader has stopped or reports that it has stepped down.
         let leads = |leader| match self.view.node(leader) {
-            Some(leader) => may_run(leader) && !self.reports(leader),
+            Some(leader) => may_run(leader) && !self.is_reporting(leader),
             None => true,
         };
         let follows = |node: &&NodeView| node.leader.is_some_and(leads);
@@ -152,7 +152,7 @@ impl<'a> Evidence<'a> {
         let silent_us = leader.follower(node)?.silent_us?;
         // Do not extrapolate polled counters, because messages may have arrived since the last
         // poll.
-        let since_us = if leader.vitals.polling.is_some() { 0 } else { self.behind_cluster_us(leader) };
+        let since_us = if leader.vitals.polling.is_some() { 0 } else { self.report_lag_cluster_us(leader) };
         Some(silent_us.saturating_add(since_us))
     }
 
@@ -160,22 +160,22 @@ impl<'a> Evidence<'a> {
     pub(super) fn since_leader_us(&self) -> Option<u64> {
         let since = |node: &NodeView| {
             let since_us = node.vitals.since_leader_us?;
-            Some(since_us.saturating_add(self.behind_cluster_us(node)))
+            Some(since_us.saturating_add(self.report_lag_cluster_us(node)))
         };
         // A leader's own report is more accurate than a follower's, even after the leader steps
         // down.
         let best = |node: &'a NodeView| {
             let leader = node.leader.and_then(|leader| self.view.node(leader));
-            leader.filter(|leader| leader.term == node.term && self.reports(leader)).unwrap_or(node)
+            leader.filter(|leader| leader.term == node.term && self.is_reporting(leader)).unwrap_or(node)
         };
         self.reporting().map(best).filter_map(since).min()
     }
 
     /// Returns the age of the oldest uncommitted entry, in cluster time.
     pub(super) fn uncommitted_us(&self) -> Option<u64> {
-        let witness = self.witness()?;
-        let Backlog::Waiting(since_us) = witness.vitals.backlog else { return None };
-        Some(since_us.saturating_add(self.behind_cluster_us(witness)))
+        let commit_source = self.commit_source()?;
+        let Backlog::Waiting(since_us) = commit_source.vitals.backlog else { return None };
+        Some(since_us.saturating_add(self.report_lag_cluster_us(commit_source)))
     }
 
     pub(super) fn presence(&self, node: &NodeView) -> Presence {
@@ -191,12 +191,12 @@ impl<'a> Evidence<'a> {
             return Presence::Down;
         }
         match self.silence_us(node.id) {
-            Some(for_us) if for_us > self.patience_us => Presence::Silent { for_us },
+            Some(for_us) if for_us > self.max_election_timeout_us => Presence::Silent { for_us },
             // Trust only a streaming leader here, because polled counters reveal a lost member too
             // late.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
-            _ if self.reports(node) || self.is_followed(node.id) => Presence::Up,
-            _ if (self.witness().is_some() || node.indirect().is_out_of_reach) && self.is_heard_by_peers(node) => {
+            _ if self.is_reporting(node) || self.is_followed(node.id) => Presence::Up,
+            _ if (self.commit_source().is_some() || node.indirect().is_out_of_reach) && self.has_peer_contact(node) => {
                 Presence::Up
             }
             _ => Presence::Unheard,
@@ -206,8 +206,8 @@ impl<'a> Evidence<'a> {
     /// Whether a member was added to the configuration but has never made contact.
     pub(super) fn has_not_joined(&self, node: &NodeView) -> bool {
         node.label.as_ref().is_some_and(|label| label.awaited_at.is_some())
-            && !self.reports(node)
-            && !self.is_heard_by_peers(node)
+            && !self.is_reporting(node)
+            && !self.has_peer_contact(node)
     }
 
     /// The kind of an alarm that explains why a node cannot talk to its peers.
@@ -222,25 +222,25 @@ impl<'a> Evidence<'a> {
 
     /// Whether a polled member has been without a leader for longer than an election takes.
     pub(super) fn is_leaderless(&self, node: &NodeView) -> bool {
-        let is_overdue = node.vitals.since_leader_us.is_some_and(|us| us > self.patience_us);
-        node.vitals.polling.is_some() && self.reports(node) && is_overdue
+        let is_overdue = node.vitals.since_leader_us.is_some_and(|us| us > self.max_election_timeout_us);
+        node.vitals.polling.is_some() && self.is_reporting(node) && is_overdue
     }
 
     /// Whether reads through a member fail or get no answer.
     pub(super) fn fails_reads(&self, node: &NodeView) -> bool {
-        self.reports(node)
+        self.is_reporting(node)
             && matches!(node.vitals.read_probe, Some(ReadProbe::Waiting { .. } | ReadProbe::Failed { .. }))
     }
 
     /// Returns a node's disk problem: a write that exceeds the election timeout, or slow syncs.
-    pub(super) fn disk_trouble(&self, node: &NodeView) -> Option<Hold> {
-        let limit_us = self.patience_us / 2 / SLOW_SYNC_FRACTION;
-        let slow = node.vitals.recent_sync_us.filter(|us| *us >= limit_us && self.reports(node));
-        self.disk_hold(node).or_else(|| slow.map(|us| Hold::SlowSync { us }))
+    pub(super) fn disk_problem(&self, node: &NodeView) -> Option<Hold> {
+        let limit_us = self.max_election_timeout_us / 2 / SLOW_SYNC_FRACTION;
+        let slow = node.vitals.recent_sync_us.filter(|us| *us >= limit_us && self.is_reporting(node));
+        self.blocked_disk_problem(node).or_else(|| slow.map(|us| Hold::SlowSync { us }))
     }
 
     /// Returns a problem if a disk write on the node takes longer than the election timeout.
-    pub(super) fn disk_hold(&self, node: &NodeView) -> Option<Hold> {
+    pub(super) fn blocked_disk_problem(&self, node: &NodeView) -> Option<Hold> {
         let for_us = self.slow_disk_us(node)?;
         Some(if node.vitals.polling.is_some() {
             Hold::DiskStuck { for_us }
@@ -256,16 +256,16 @@ impl<'a> Evidence<'a> {
 
     /// Whether another node follows `leader` and has had recent contact with it.
     fn is_followed(&self, leader: NodeId) -> bool {
-        let hears = |node: &NodeView| {
+        let has_contact = |node: &NodeView| {
             let since_us = node.vitals.since_leader_us;
-            node.leader == Some(leader) && since_us.is_some_and(|since_us| since_us <= self.patience_us)
+            node.leader == Some(leader) && since_us.is_some_and(|since_us| since_us <= self.max_election_timeout_us)
         };
-        self.reporting().any(|node| node.id != leader && hears(node))
+        self.reporting().any(|node| node.id != leader && has_contact(node))
     }
 
     /// Whether a node counts toward the leader's quorum: it is not stopped, disconnected or
     /// quarantined.
-    pub(super) fn counts(&self, leader: &NodeView, node: NodeId) -> bool {
+    pub(super) fn counts_toward_quorum(&self, leader: &NodeView, node: NodeId) -> bool {
         let is_gone = self.view.node(node).is_some_and(|node| self.presence(node).is_gone());
         !is_gone && self.are_connected(leader.id, node) && !self.is_quarantined(leader, node)
     }
@@ -277,19 +277,19 @@ impl<'a> Evidence<'a> {
     }
 
     /// Whether a voter can acknowledge entries of this leader.
-    pub(super) fn is_able(&self, leader: &NodeView, voter: NodeId) -> bool {
+    pub(super) fn can_acknowledge(&self, leader: &NodeView, voter: NodeId) -> bool {
         let works = |node: &NodeView| {
             self.presence(node) == Presence::Up
                 && self.slow_disk_us(node).is_none()
                 && !self.is_leaderless(node)
                 && !self.causes(node).iter().any(|cause| matches!(cause, Cause::Stuck | Cause::LogError))
         };
-        self.counts(leader, voter) && self.view.node(voter).is_some_and(works)
+        self.counts_toward_quorum(leader, voter) && self.view.node(voter).is_some_and(works)
     }
 
     /// Whether some node could still reach a majority if the nodes in `lost` failed.
     pub(super) fn survives(&self, leader: &NodeView, lost: &[NodeId]) -> bool {
-        let rest = |voter: NodeId| !lost.contains(&voter) && self.is_able(leader, voter);
+        let rest = |voter: NodeId| !lost.contains(&voter) && self.can_acknowledge(leader, voter);
         let leads = |one: NodeId| self.view.members.is_majority(|other| rest(other) && self.are_connected(one, other));
         self.view.nodes.iter().map(|node| node.id).any(|one| rest(one) && leads(one))
     }
@@ -298,12 +298,12 @@ impl<'a> Evidence<'a> {
     /// timeout.
     pub(super) fn slow_disk_us(&self, node: &NodeView) -> Option<u64> {
         let waits_us = node.vitals.unsynced_us.map(|us| self.cluster_us(us));
-        let waits_us = waits_us.filter(|_| node.vitals.polling.is_none() || self.reports(node));
+        let waits_us = waits_us.filter(|_| node.vitals.polling.is_none() || self.is_reporting(node));
         let of_node = self.view.faults.iter().filter(|fault| fault.nodes.contains(&node.id));
         // A stalled disk has no finite delay, so substitute a value above the threshold.
-        let length_us = |us| if us == STALLED_US { self.patience_us } else { us };
+        let length_us = |us| if us == STALLED_US { self.max_election_timeout_us } else { us };
         let injected_us = of_node.filter_map(|fault| fault.disk_delay_us).map(length_us).max();
-        waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.patience_us / 2)
+        waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.max_election_timeout_us / 2)
     }
 
     /// Returns a lower bound on how long a member's election timer has been blocked.
@@ -314,13 +314,13 @@ impl<'a> Evidence<'a> {
         let vitals = &node.vitals;
         // Only polled members with a database report both syncs and traffic.
         let is_measured = vitals.polling.is_some() && vitals.database.is_some();
-        if !is_measured || node.is_learner || !self.reports(node) {
+        if !is_measured || node.is_learner || !self.is_reporting(node) {
             return None;
         }
         // Allow a margin, because a leader checks its quorum only once per election timeout.
-        let limit_us = self.patience_us * 3 / 2;
+        let limit_us = self.max_election_timeout_us * 3 / 2;
         let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
-        let leader = self.view.node(node.leader?).filter(|leader| self.reports(leader))?;
+        let leader = self.view.node(node.leader?).filter(|leader| self.is_reporting(leader))?;
         let is_overdue = if leader.id == node.id {
             self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_silent(voter))
         } else {
@@ -353,9 +353,9 @@ pub fn is_known(view: &ClusterView) -> bool {
 /// Returns the number of nodes that are up, or `None` if the reports are insufficient.
 #[must_use]
 pub fn up(view: &ClusterView) -> Option<usize> {
-    let seen = Evidence::of(view);
-    let is_up = |node: &&NodeView| seen.presence(node) == Presence::Up;
-    (seen.is_known() && seen.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
+    let evidence = Evidence::of(view);
+    let is_up = |node: &&NodeView| evidence.presence(node) == Presence::Up;
+    (evidence.is_known() && evidence.unknown_members().is_empty()).then(|| view.nodes.iter().filter(is_up).count())
 }
 
 /// Returns the number of further node failures tolerated, or `None` if the reports are
@@ -369,34 +369,35 @@ pub fn tolerates(view: &ClusterView) -> Option<usize> {
 /// there is no leader.
 #[must_use]
 pub fn spare(view: &ClusterView) -> usize {
-    let seen = Evidence::of(view);
-    let followed = || view.node(view.unreachable_leader()?.0).filter(|leader| seen.is_followed(leader.id));
-    let Some(leader) = seen.leader().or_else(followed) else { return 0 };
-    let able = |voter| seen.is_able(leader, voter) && !seen.has_diverged(voter);
+    let evidence = Evidence::of(view);
+    let followed = || view.node(view.unreachable_leader()?.0).filter(|leader| evidence.is_followed(leader.id));
+    let Some(leader) = evidence.leader().or_else(followed) else { return 0 };
+    let able = |voter| evidence.can_acknowledge(leader, voter) && !evidence.has_diverged(voter);
     let voters = view.members.weakest(able);
     let by_number = voters.iter().filter(|voter| able(**voter)).count().saturating_sub(voters.len() / 2 + 1);
     // If links between voters are cut, the result depends on which voters fail.
-    let has_way = |one: NodeId, other: NodeId| seen.are_connected(one, other) || !able(one) || !able(other);
-    let is_whole = voters.iter().all(|one| voters.iter().all(|other| has_way(*one, *other)));
-    if is_whole || voters.len() > SEARCHED_MAX {
+    let is_connected = |one: NodeId, other: NodeId| evidence.are_connected(one, other) || !able(one) || !able(other);
+    let is_fully_connected = voters.iter().all(|one| voters.iter().all(|other| is_connected(*one, *other)));
+    if is_fully_connected || voters.len() > EXHAUSTIVE_VOTERS_MAX {
         return by_number;
     }
-    let stops = |lost: &[NodeId]| !seen.survives(leader, lost);
-    (0..by_number).find(|spare| any_group(voters, spare + 1, &mut Vec::new(), &stops)).unwrap_or(by_number)
+    let stops = |lost: &[NodeId]| !evidence.survives(leader, lost);
+    (0..by_number).find(|spare| any_subset(voters, spare + 1, &mut Vec::new(), &stops)).unwrap_or(by_number)
 }
 
 /// The largest number of voters for which all combinations of failures are checked.
-const SEARCHED_MAX: usize = 9;
+const EXHAUSTIVE_VOTERS_MAX: usize = 9;
 
 /// Whether `test` accepts `chosen` extended by some subset of `nodes` of size `more`.
-fn any_group(of: &[NodeId], more: usize, chosen: &mut Vec<NodeId>, test: &impl Fn(&[NodeId]) -> bool) -> bool {
+fn any_subset(nodes: &[NodeId], more: usize, chosen: &mut Vec<NodeId>, test: &impl Fn(&[NodeId]) -> bool) -> bool {
     if more == 0 {
         return test(chosen);
     }
-    (0..of.len()).any(|place| {
-        let (first, rest) = (of[place], &of[place + 1..]);
+    (0..nodes.len()).any(|position| {
+        let first = nodes[position];
+        let rest = &nodes[position + 1..];
         chosen.push(first);
-        let found = any_group(rest, more - 1, chosen, test);
+        let found = any_subset(rest, more - 1, chosen, test);
         chosen.pop();
         found
     })

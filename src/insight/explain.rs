@@ -2,9 +2,9 @@
 //!
 //! An operation is suggested only if the cluster supports it.
 
-use super::entries::applies;
+use super::entries::apply_lag;
 use super::evidence::{Evidence, Presence};
-use super::indirect::unreachable;
+use super::indirect::unreachable_problem;
 use super::integrity::endpoints_disagree;
 use super::links::groups;
 use super::next_step::NextStep;
@@ -19,7 +19,7 @@ use crate::model::{
 use crate::raft::{Index, NodeId};
 
 /// Whether `broken` is a link problem with an endpoint that is already listed in `missing`.
-fn names_node_of(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
+fn has_listed_endpoint(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
     matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if missing.iter().any(|(node, _)| node == from || node == to))
 }
 
@@ -70,7 +70,7 @@ impl Explanation {
 /// healthy.
 #[must_use]
 pub fn explain(view: &ClusterView) -> Option<Explanation> {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let (reason, is_stalled) = match verdict(view) {
         Verdict::Idle | Verdict::Ok { .. } => return None,
         Verdict::Unknown { .. }
@@ -78,23 +78,23 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
         {
             (Reason::NodeBehind { missing: view.nodes.iter().map(|node| (node.id, Hold::Sealed)).collect() }, false)
         }
-        Verdict::Unknown { .. } if seen.is_known() => (Reason::NotMeasured, false),
-        Verdict::Unknown { .. } => (seen.why_view_lost(), false),
-        Verdict::Slow { .. } => (seen.why_writes_wait(), false),
-        Verdict::Stalled { .. } => (seen.why_writes_wait(), true),
+        Verdict::Unknown { .. } if evidence.is_known() => (Reason::NotMeasured, false),
+        Verdict::Unknown { .. } => (evidence.explain_view_lost(), false),
+        Verdict::Slow { .. } => (evidence.explain_writes_wait(), false),
+        Verdict::Stalled { .. } => (evidence.explain_writes_wait(), true),
     };
     // A stall is unlikely to end by itself, so fall back to any applicable remedy.
-    let remedy = seen.remedy(&reason).or_else(|| if is_stalled { seen.any_remedy() } else { None });
-    Some(seen.with_remedy(reason, remedy))
+    let remedy = evidence.remedy(&reason).or_else(|| if is_stalled { evidence.any_remedy() } else { None });
+    Some(evidence.with_remedy(reason, remedy))
 }
 
 /// Describes the node problems that are not evident from a node's run state or silence.
 #[must_use]
 pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
-    let seen = Evidence::of(view);
-    let is_concern = |(_, hold): &(NodeId, Hold)| {
+    let evidence = Evidence::of(view);
+    let is_concern = |(_, problem): &(NodeId, Hold)| {
         matches!(
-            hold,
+            problem,
             Hold::DiskStuck { .. }
                 | Hold::NotJoined
                 | Hold::NotServing
@@ -105,56 +105,62 @@ pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
                 | Hold::Unknown
         )
     };
-    seen.troubled().into_iter().filter(is_concern).map(|one| (one.0, super::words::list(&[one]))).collect()
+    evidence
+        .all_problems()
+        .into_iter()
+        .filter(is_concern)
+        .map(|one| (one.0, super::words::describe_problems(&[one])))
+        .collect()
 }
 
 /// Answers the `why` command for a topic.
 #[must_use]
 pub fn answer(view: &ClusterView, topic: Topic) -> Explanation {
-    let seen = Evidence::of(view);
-    let about_writes = || explain(view).unwrap_or_else(|| seen.explained(seen.why_good(verdict(view))));
+    let evidence = Evidence::of(view);
+    let about_writes =
+        || explain(view).unwrap_or_else(|| evidence.explanation(evidence.explain_healthy(verdict(view))));
     let reason = match topic {
         Topic::Writes | Topic::Node(Target::All) => None,
         Topic::Node(Target::Leader) => {
-            seen.two_leaders().or_else(|| seen.leader().and_then(|leader| seen.why_behind(leader.id)))
+            evidence.two_leaders().or_else(|| evidence.leader().and_then(|leader| evidence.explain_node(leader.id)))
         }
-        Topic::Node(Target::Node(node)) => seen.why_behind(node),
-        Topic::Link { from, to } => seen.why_link(from, to),
-        Topic::Entry(index) => seen.why_not_committed(index),
-        Topic::Reads => seen.why_reads_wait(),
-        Topic::Refusals => seen.why_refused(),
-        Topic::Elections => seen.why_leaders_change(),
-        Topic::Failures => seen.what_may_fail(),
-        Topic::Outage => Some(seen.why_interrupted()),
+        Topic::Node(Target::Node(node)) => evidence.explain_node(node),
+        Topic::Link { from, to } => evidence.explain_link(from, to),
+        Topic::Entry(index) => evidence.explain_not_committed(index),
+        Topic::Reads => evidence.explain_reads_wait(),
+        Topic::Refusals => evidence.explain_refused(),
+        Topic::Elections => evidence.explain_leaders_change(),
+        Topic::Failures => evidence.explain_fault_tolerance(),
+        Topic::Outage => Some(evidence.explain_interrupted()),
     };
-    reason.map_or_else(about_writes, |reason| seen.explained(reason))
+    reason.map_or_else(about_writes, |reason| evidence.explanation(reason))
 }
 
 impl Evidence<'_> {
     /// Builds the explanation for a reason, including its remedy.
-    fn explained(&self, reason: Reason) -> Explanation {
+    fn explanation(&self, reason: Reason) -> Explanation {
         let remedy = self.remedy(&reason);
         self.with_remedy(reason, remedy)
     }
 
     fn with_remedy(&self, reason: Reason, remedy: Option<Operation>) -> Explanation {
         let next_step = if remedy.is_none() { self.next_step(&reason) } else { None };
-        Explanation { evidence: self.evidence(&reason), reason, remedy, next_step }
+        Explanation { evidence: self.evidence_lines(&reason), reason, remedy, next_step }
     }
 
-    fn why_view_lost(&self) -> Reason {
-        let why = |node: &NodeView| match &node.run_state {
-            RunState::Unreachable { why, .. } => Some(why.clone()),
+    fn explain_view_lost(&self) -> Reason {
+        let reason = |node: &NodeView| match &node.run_state {
+            RunState::Unreachable { why: reason, .. } => Some(reason.clone()),
             _ => None,
         };
-        let mut all = self.view.nodes.iter().map(why);
+        let mut all = self.view.nodes.iter().map(reason);
         let first = all.next().flatten();
-        Reason::ViewLost { why: first.filter(|first| all.all(|why| why.as_ref() == Some(first))) }
+        Reason::ViewLost { why: first.filter(|first| all.all(|reason| reason.as_ref() == Some(first))) }
     }
 
     /// Builds the diagnosis for a cluster that accepts writes, listing any unhealthy nodes.
-    fn why_good(&self, verdict: Verdict) -> Reason {
-        let missing = self.troubled();
+    fn explain_healthy(&self, verdict: Verdict) -> Reason {
+        let missing = self.all_problems();
         if missing.is_empty() && endpoints_disagree(self.view) {
             return Reason::EndpointsDisagree { verdict };
         }
@@ -162,27 +168,32 @@ impl Evidence<'_> {
     }
 
     /// Returns all problems of individual nodes and links.
-    pub(super) fn troubled(&self) -> Vec<(NodeId, Hold)> {
+    pub(super) fn all_problems(&self) -> Vec<(NodeId, Hold)> {
         let view = self.view;
         let unable = |leader: &NodeView| {
-            let hold = |node| self.hold(leader, node, None).or_else(|| self.disk_hold(view.node(node)?));
+            let problem = |node| {
+                self.replication_problem(leader, node, None).or_else(|| self.blocked_disk_problem(view.node(node)?))
+            };
             // Include learners in a polled cluster, because nothing else reports their problems.
             let counts = |node: &&NodeView| !node.is_learner || leader.vitals.polling.is_some();
             let nodes = view.nodes.iter().filter(counts).map(|node| node.id);
-            nodes.filter(|node| !self.is_able(leader, *node)).filter_map(|node| Some((node, hold(node)?))).collect()
+            nodes
+                .filter(|node| !self.can_acknowledge(leader, *node))
+                .filter_map(|node| Some((node, problem(node)?)))
+                .collect()
         };
         let mut missing: Vec<_> = match self.leader() {
             Some(leader) => unable(leader),
-            None if view.is_polled() && self.witness().is_some() => {
-                view.nodes.iter().filter_map(|node| Some((node.id, self.hold_of_presence(node)?))).collect()
+            None if view.is_polled() && self.commit_source().is_some() => {
+                view.nodes.iter().filter_map(|node| Some((node.id, self.presence_problem(node)?))).collect()
             }
             None => Vec::new(),
         };
         // Skip broken links of nodes that are already listed.
-        let mut broken = self.broken(None);
-        broken.retain(|(_, hold)| !names_node_of(&missing, hold));
+        let mut broken = self.broken_links(None);
+        broken.retain(|(_, problem)| !has_listed_endpoint(&missing, problem));
         missing.extend(broken);
-        missing.retain(|(node, _)| !self.is_stray(*node));
+        missing.retain(|(node, _)| !self.is_in_other_cluster(*node));
         missing.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
         self.add_causes(&mut missing);
         missing
@@ -190,48 +201,55 @@ impl Evidence<'_> {
 
     /// Returns the problems that do not necessarily prevent a node from acknowledging entries.
     fn symptoms(&self, node: &NodeView) -> Vec<(NodeId, Hold)> {
-        let slow = self.disk_trouble(node).filter(|hold| matches!(hold, Hold::SlowSync { .. }));
+        let slow = self.disk_problem(node).filter(|problem| matches!(problem, Hold::SlowSync { .. }));
         let not_serving = (self.fails_reads(node) && self.leader().is_some()).then_some(Hold::NotServing);
         let diverged = self.has_diverged(node.id).then_some(Hold::Diverged);
-        let stray = self.is_stray(node.id).then_some(Hold::OtherCluster);
-        let holds = [diverged, stray, slow, not_serving, self.restarts(node.id), self.lateness(node.id)];
-        holds.into_iter().flatten().map(|hold| (node.id, hold)).collect()
+        let stray = self.is_in_other_cluster(node.id).then_some(Hold::OtherCluster);
+        let problems = [diverged, stray, slow, not_serving, self.restarts(node.id), self.lateness(node.id)];
+        problems.into_iter().flatten().map(|problem| (node.id, problem)).collect()
     }
 
     /// Diagnoses one node. Returns `None` if the cluster-wide diagnosis applies instead.
-    fn why_behind(&self, node: NodeId) -> Option<Reason> {
-        let Some(it) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
-        let mut missing = self.troubled();
-        missing.retain(|(troubled, _)| *troubled == node);
-        if missing.iter().any(|(_, hold)| matches!(hold, Hold::Reported(_))) {
+    fn explain_node(&self, node: NodeId) -> Option<Reason> {
+        let Some(member) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
+        let mut missing = self.all_problems();
+        missing.retain(|(id, _)| *id == node);
+        if missing.iter().any(|(_, problem)| matches!(problem, Hold::Reported(_))) {
             return Some(Reason::NodeBehind { missing });
         }
-        let hold = match self.leader() {
-            _ if self.is_stray(node) => return Some(Reason::NodeBehind { missing: self.symptoms(it) }),
+        let problem = match self.leader() {
+            _ if self.is_in_other_cluster(node) => return Some(Reason::NodeBehind { missing: self.symptoms(member) }),
             Some(leader) if leader.id == node => {
-                let missing = self.symptoms(it);
+                let missing = self.symptoms(member);
                 let reason = if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } };
                 return verdict(self.view).is_good().then_some(reason);
             }
             Some(leader) => {
-                if let Some(reason) = self.why_deposed(it, leader) {
+                if let Some(reason) = self.explain_deposed(member, leader) {
                     return Some(reason);
                 }
-                self.hold(leader, node, None)
+                self.replication_problem(leader, node, None)
             }
-            None if self.witness().is_some() && self.presence(it) == Presence::Up && !self.reports(it) => None,
-            None => Some(self.hold_of_presence(it).or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))?),
+            None if self.commit_source().is_some()
+                && self.presence(member) == Presence::Up
+                && !self.is_reporting(member) =>
+            {
+                None
+            }
+            None => {
+                Some(self.presence_problem(member).or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))?)
+            }
         };
-        if let (None, RunState::Unreachable { why, .. }) = (&hold, &it.run_state) {
-            return Some(Reason::OnlyHere { node, why: Some(why.clone()) });
+        if let (None, RunState::Unreachable { why: cause, .. }) = (&problem, &member.run_state) {
+            return Some(Reason::OnlyHere { node, why: Some(cause.clone()) });
         }
-        let hold = hold.or_else(|| applies(it));
-        let mut missing = hold.map_or_else(|| self.broken(Some(node)), |hold| vec![(node, hold)]);
-        missing.extend(self.symptoms(it));
+        let problem = problem.or_else(|| apply_lag(member));
+        let mut missing = problem.map_or_else(|| self.broken_links(Some(node)), |problem| vec![(node, problem)]);
+        missing.extend(self.symptoms(member));
         Some(if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } })
     }
 
-    pub(super) fn why_writes_wait(&self) -> Reason {
+    pub(super) fn explain_writes_wait(&self) -> Reason {
         let view = self.view;
         if view.stopped {
             return Reason::ClockStopped;
@@ -249,8 +267,8 @@ impl Evidence<'_> {
                 database,
             };
         }
-        let absent = if self.is_halted_for_good() { Some(self.gone()) } else { self.absent_majority() };
-        let disabled = self.reported(Cause::can_disable);
+        let absent = if self.is_known_stopped() { Some(self.inactive_voters()) } else { self.absent_majority() };
+        let disabled = self.reported_problems(Cause::can_disable);
         if absent.is_some() && !view.knows_voters() {
             if !disabled.is_empty() {
                 return Reason::NobodyCanWin { missing: disabled };
@@ -261,47 +279,50 @@ impl Evidence<'_> {
             let is_gone = |voter: NodeId| missing.iter().any(|(gone, _)| *gone == voter);
             let voters = view.members.weakest(|voter| !is_gone(voter));
             let missing: Vec<_> = missing.iter().filter(|(gone, _)| voters.contains(gone)).cloned().collect();
-            let of = voters.len();
-            let half = self.half(voters);
-            return Reason::TooFewRun { half, run: of - missing.len(), of, needed: of / 2 + 1, missing };
+            let total = voters.len();
+            let half = self.voter_set(voters);
+            return Reason::TooFewRun { half, run: total - missing.len(), of: total, needed: total / 2 + 1, missing };
         }
         let is_intact = |voter| {
-            view.node(voter).is_some_and(|node| self.reports(node)) && disabled.iter().all(|(node, _)| *node != voter)
+            view.node(voter).is_some_and(|node| self.is_reporting(node))
+                && disabled.iter().all(|(node, _)| *node != voter)
         };
-        if self.witness().is_none() && !disabled.is_empty() && !view.members.is_majority(is_intact) {
+        if self.commit_source().is_none() && !disabled.is_empty() && !view.members.is_majority(is_intact) {
             return Reason::NobodyCanWin { missing: disabled };
         }
         match self.leader() {
             Some(leader)
-                if (self.fails_reads(leader) || self.leader_fails_requests() || self.lacks_disks())
+                if (self.fails_reads(leader) || self.leader_fails_requests() || self.lacks_disk_quorum())
                     && self.uncommitted_us().is_none()
                     && self.could_commit() =>
             {
-                Reason::NodeBehind { missing: self.troubled() }
+                Reason::NodeBehind { missing: self.all_problems() }
             }
-            Some(leader) => self.why_leader_waits(leader, leader.commit.map_or(Index::ZERO, Index::next)),
-            None if !self.could_commit() => self.apart(view.quorum()),
-            None => match self.witness() {
-                Some(follower) if self.since_leader_us().is_some_and(|since_us| since_us <= self.patience_us) => {
+            Some(leader) => self.explain_leader_waits(leader, leader.commit.map_or(Index::ZERO, Index::next)),
+            None if !self.could_commit() => self.explain_partition(view.quorum()),
+            None => match self.commit_source() {
+                Some(follower)
+                    if self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us) =>
+                {
                     Reason::LeaderUnheard { leader: follower.leader }
                 }
-                _ => self.why_no_leader(view.quorum()),
+                _ => self.explain_no_leader(view.quorum()),
             },
         }
     }
 
     /// Returns the voters that are known to be inactive.
-    pub(super) fn gone(&self) -> Vec<(NodeId, Hold)> {
+    pub(super) fn inactive_voters(&self) -> Vec<(NodeId, Hold)> {
         let gone = |voter: NodeId| {
             let node = self.view.node(voter).filter(|node| self.presence(node).is_gone())?;
-            Some((voter, self.hold_of_presence(node)?))
+            Some((voter, self.presence_problem(node)?))
         };
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         voters.filter_map(gone).collect()
     }
 
     /// Identifies `voters` as the old or the new voter set of a joint configuration.
-    pub(super) fn half(&self, voters: &[NodeId]) -> Half {
+    pub(super) fn voter_set(&self, voters: &[NodeId]) -> Half {
         match &self.view.members {
             members if !members.is_joint() => Half::Whole,
             members if members.outgoing() == voters => Half::Old,
@@ -309,13 +330,13 @@ impl Evidence<'_> {
         }
     }
 
-    pub(super) fn apart(&self, needed: usize) -> Reason {
+    pub(super) fn explain_partition(&self, needed: usize) -> Reason {
         let faults: Vec<_> = self.view.faults.iter().map(|fault| fault.text.clone()).collect();
         let groups = Some(groups(self.view)).filter(|groups| faults.is_empty() && groups.len() > 1).unwrap_or_default();
-        Reason::Apart { needed, faults, groups, missing: self.gone() }
+        Reason::Apart { needed, faults, groups, missing: self.inactive_voters() }
     }
 
-    pub(super) fn hold_of_presence(&self, node: &NodeView) -> Option<Hold> {
+    pub(super) fn presence_problem(&self, node: &NodeView) -> Option<Hold> {
         match self.presence(node) {
             Presence::Down if self.has_not_joined(node) => self.disabling_cause(node.id).or(Some(Hold::NotJoined)),
             Presence::Down => Some(Hold::Down),
@@ -324,7 +345,7 @@ impl Evidence<'_> {
             Presence::Paused => Some(Hold::Paused),
             Presence::Starting => Some(Hold::Starting),
             Presence::Unheard if self.is_state_unknown(node) => Some(Hold::Unknown),
-            Presence::Unheard => Some(unreachable(node, None).unwrap_or(Hold::Unheard)),
+            Presence::Unheard => Some(unreachable_problem(node, None).unwrap_or(Hold::Unheard)),
             Presence::Up | Presence::Silent { .. } => None,
         }
     }
@@ -344,10 +365,10 @@ impl Evidence<'_> {
 
     /// Returns the first applicable remedy. Halted nodes come last, because they may halt again.
     fn first_remedy(&self, missing: &[(NodeId, Hold)]) -> Option<Operation> {
-        let (halted, others): (Vec<_>, Vec<_>) = missing.iter().partition(|(_, hold)| *hold == Hold::Halted);
-        let remedy = others.into_iter().chain(halted).find_map(|(node, hold)| self.remedy_of(*node, hold))?;
+        let (halted, others): (Vec<_>, Vec<_>) = missing.iter().partition(|(_, problem)| *problem == Hold::Halted);
+        let remedy = others.into_iter().chain(halted).find_map(|(node, problem)| self.remedy_of(*node, problem))?;
         // Restarting one node may not be enough for a majority.
-        let stopped = missing.iter().filter(|(_, hold)| matches!(hold, Hold::Down | Hold::Halted)).count();
+        let stopped = missing.iter().filter(|(_, problem)| matches!(problem, Hold::Down | Hold::Halted)).count();
         let is_too_few = matches!(remedy, Operation::Restart(_)) && stopped > self.view.quorum();
         Some(if is_too_few { Operation::Restart(Target::All) } else { remedy })
     }
@@ -355,15 +376,15 @@ impl Evidence<'_> {
     /// Returns a fallback remedy: heal the injected faults, or else bring back a stopped node.
     fn any_remedy(&self) -> Option<Operation> {
         let has_faults = !self.view.faults.is_empty();
-        if has_faults { Some(Operation::Heal) } else { self.first_remedy(&self.gone()) }
+        if has_faults { Some(Operation::Heal) } else { self.first_remedy(&self.inactive_voters()) }
     }
 
-    fn remedy_of(&self, node: NodeId, hold: &Hold) -> Option<Operation> {
+    fn remedy_of(&self, node: NodeId, problem: &Hold) -> Option<Operation> {
         // An attached console cannot start or resume processes on other machines.
         let is_own = self.view.session.hosting != Hosting::Attached;
         let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
-        match hold {
+        match problem {
             Hold::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
             Hold::Down | Hold::Halted => is_own.then_some(Operation::Restart(Target::Node(node))),
             Hold::Paused => is_own.then_some(Operation::Unpause(Target::Node(node))),

@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use super::evidence::Evidence;
 use super::reason::Hold;
 use super::upkeep::{database_words, is_fragmented, is_nearly_full};
-use super::words::list;
+use super::words::describe_problems;
 use crate::model::ClusterView;
 use crate::raft::NodeId;
 
@@ -31,23 +31,24 @@ fn is_same((node, one): &(NodeId, Hold), (other_node, other): &(NodeId, Hold)) -
 
 /// Describes a node's problem, omitting the leading node name.
 fn note(prefix: &str, finding: &(NodeId, Hold)) -> (NodeId, String) {
-    let words = list(std::slice::from_ref(finding));
-    (finding.0, format!("{prefix}{}", words.strip_prefix(&format!("{} ", finding.0)).unwrap_or(&words)))
+    let text = describe_problems(std::slice::from_ref(finding));
+    (finding.0, format!("{prefix}{}", text.strip_prefix(&format!("{} ", finding.0)).unwrap_or(&text)))
 }
 
 impl Findings {
     /// Returns a message for each change since the previous view.
     pub fn see(&mut self, view: &ClusterView) -> Notes {
-        let seen = view.is_polled().then(|| Evidence::of(view));
-        let Some(seen) = seen.filter(Evidence::is_known) else { return Vec::new() };
-        [self.see_members(view), self.see_problems(&seen), self.see_databases(&seen)].concat()
+        let evidence = view.is_polled().then(|| Evidence::of(view));
+        let Some(evidence) = evidence.filter(Evidence::is_known) else { return Vec::new() };
+        [self.diff_members(view), self.diff_problems(&evidence), self.diff_databases(&evidence)].concat()
     }
 
-    fn see_members(&mut self, view: &ClusterView) -> Notes {
+    fn diff_members(&mut self, view: &ClusterView) -> Notes {
         if !view.knows_voters() {
             return Vec::new();
         }
-        let (voters, learners) = (view.members.voters().iter(), view.members.learners().iter());
+        let voters = view.members.voters().iter();
+        let learners = view.members.learners().iter();
         let now = voters.map(|id| (*id, true)).chain(learners.map(|id| (*id, false))).collect();
         let before = std::mem::replace(&mut self.members, now);
         // Skip the first member list, and a list that replaces one inferred from addresses.
@@ -67,11 +68,11 @@ impl Findings {
         changed.chain(removed).map(|(id, change)| (id, change.to_owned())).collect()
     }
 
-    fn see_problems(&mut self, seen: &Evidence<'_>) -> Notes {
-        let mut now = seen.troubled();
-        now.retain(|(_, hold)| {
+    fn diff_problems(&mut self, evidence: &Evidence<'_>) -> Notes {
+        let mut now = evidence.all_problems();
+        now.retain(|(_, problem)| {
             matches!(
-                hold,
+                problem,
                 Hold::Blocked { .. }
                     | Hold::Isolated { .. }
                     | Hold::NotServing
@@ -81,19 +82,21 @@ impl Findings {
         });
         // Report problems as resolved only in a healthy cluster, because one problem can hide
         // another.
-        if now.is_empty() && seen.leader().is_some() && super::up(seen.view) == Some(seen.view.nodes.len()) {
+        if now.is_empty() && evidence.leader().is_some() && super::up(evidence.view) == Some(evidence.view.nodes.len())
+        {
             return self.problems.drain(..).map(|old| note("resolved: ", &old)).collect();
         }
         // Counters and probes lag, so they still show a fault just after a member has found its
         // leader.
         let has_just_recovered = |id: &NodeId| {
-            let node = seen.view.node(*id).filter(|node| node.leader.is_some());
-            node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < seen.patience_us)
+            let node = evidence.view.node(*id).filter(|node| node.leader.is_some());
+            node.and_then(|node| node.vitals.in_role_us).is_some_and(|us| us < evidence.max_election_timeout_us)
         };
         // Counters also still show a member as silent just after its disk recovers.
-        let had_stuck_disk =
-            |id: &NodeId| self.problems.iter().any(|(node, hold)| node == id && matches!(hold, Hold::DiskStuck { .. }));
-        now.retain(|(node, hold)| match hold {
+        let had_stuck_disk = |id: &NodeId| {
+            self.problems.iter().any(|(node, problem)| node == id && matches!(problem, Hold::DiskStuck { .. }))
+        };
+        now.retain(|(node, problem)| match problem {
             Hold::Blocked { from, to } => !had_stuck_disk(from) && !has_just_recovered(from) && !has_just_recovered(to),
             _ => !has_just_recovered(node),
         });
@@ -102,8 +105,8 @@ impl Findings {
         now.iter().map(|new| note("", new)).collect()
     }
 
-    fn see_databases(&mut self, seen: &Evidence<'_>) -> Notes {
-        let known = seen.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
+    fn diff_databases(&mut self, evidence: &Evidence<'_>) -> Notes {
+        let known = evidence.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
         let changed = known.filter(|(_, database)| database.quota_bytes.is_some()).filter_map(|(id, database)| {
             let (has_changed, prefix) = if is_nearly_full(&database) || is_fragmented(&database) {
                 (self.databases.insert(id), "")

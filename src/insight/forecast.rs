@@ -18,13 +18,13 @@ use crate::raft::{Index, LogPosition, NodeId, TICK_US};
 const LOSS_MAX: u32 = 100_000;
 
 /// A disk or network delay of at least this length is treated as infinite.
-const ENDLESS_US: u64 = 10_000_000;
+const INFINITE_DELAY_US: u64 = 10_000_000;
 
 /// A follower that lacks more committed entries than this has to catch up first.
 const LAG_MAX: u64 = 20;
 
 /// The upper bound of a predicted pause is rounded up to a multiple of this value.
-const ROUNDED_US: u64 = 10_000;
+const ROUNDING_US: u64 = 10_000;
 
 /// The minimum assumed commit latency, also used when there is no measurement.
 const COMMIT_US: u64 = 20_000;
@@ -34,8 +34,8 @@ const COMMIT_US: u64 = 20_000;
 #[must_use]
 pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
     let operation = impact::resolve(view, operation.clone());
-    let mut then = project(view, &operation)?;
-    let changes = (&then.nodes, &then.links, &then.faults, &then.members)
+    let mut projected = project(view, &operation)?;
+    let changes = (&projected.nodes, &projected.links, &projected.faults, &projected.members)
         != (&view.nodes, &view.links, &view.faults, &view.members);
     if !changes && !matches!(operation, Operation::Transfer(_)) {
         return None;
@@ -46,22 +46,25 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
         return None;
     }
     let timers = Timers::of(&now, leader);
-    let sent = [drop_unsynced(view, &mut then), sent(&now, &then)].concat();
-    let (best, worst) = (at_best(&then), at_worst(&then, &now, &timers));
-    let (best, worst) = (Course::of(leader, best, &sent), Course::of(leader, worst, &sent));
-    let is_at_peace = now.uncommitted_us().is_none_or(|waits_us| waits_us <= now.patience_us)
-        && !leader.is_some_and(|leader| hands_over(leader) || is_outrun(view, leader));
-    let (mut can_lead, mut can_commit) = (best.can_lead.clone(), best.can_commit.clone());
+    let sent = [drop_unsynced(view, &mut projected), reachable_log_positions(&now, &projected)].concat();
+    let best = best_case(&projected);
+    let worst = worst_case(&projected, &now, &timers);
+    let best = Scenario::of(leader, best, &sent);
+    let worst = Scenario::of(leader, worst, &sent);
+    let is_stable = now.uncommitted_us().is_none_or(|waits_us| waits_us <= now.max_election_timeout_us)
+        && !leader.is_some_and(|leader| is_transferring(leader) || has_stale_term(view, leader));
+    let mut can_lead = best.can_lead.clone();
+    let mut can_commit = best.can_commit.clone();
     let mut writes = match (&best, &worst) {
-        (best, worst) if best.stays && worst.stays && is_at_peace => ExpectedWrites::GoOn,
+        (best, worst) if best.stays && worst.stays && is_stable => ExpectedWrites::GoOn,
         (best, worst) if best.stays || worst.stays => ExpectedWrites::Unsure,
         (best, _) if best.can_lead.is_empty() => ExpectedWrites::Stop,
         (_, worst) if worst.can_lead.is_empty() => ExpectedWrites::Unsure,
-        _ => timers.wait(&operation, leader, &then),
+        _ => timers.wait(&operation, leader, &projected),
     };
     if let Operation::Transfer(to) = &operation {
         can_lead = successors(&now, leader?, *to)?;
-        writes = if writes == ExpectedWrites::GoOn { timers.hand_over() } else { ExpectedWrites::Unsure };
+        writes = if writes == ExpectedWrites::GoOn { timers.transfer_pause() } else { ExpectedWrites::Unsure };
     }
     if writes == ExpectedWrites::Unsure {
         can_lead.extend(best.can_win);
@@ -73,14 +76,14 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
         list.dedup();
     }
     if let ExpectedWrites::Wait { most_us, .. } = &mut writes {
-        *most_us = most_us.next_multiple_of(ROUNDED_US);
+        *most_us = most_us.next_multiple_of(ROUNDING_US);
     }
     Some(Forecast {
         is_estimate: view.session.hosting == Hosting::Attached,
         leader: leader.and_then(|leader| Some((leader.id, leader.term?))),
         at_risk: leader
             .filter(|_| impact::is_fault(&operation) && writes != ExpectedWrites::GoOn)
-            .and_then(|it| at_risk(view, &then, it, &can_lead)),
+            .and_then(|current| at_risk(view, &projected, current, &can_lead)),
         remedy: remedy(view, &operation, writes),
         operation,
         can_lead,
@@ -94,37 +97,37 @@ fn remedy(view: &ClusterView, operation: &Operation, writes: ExpectedWrites) -> 
     if impact::is_fault(operation) {
         return Some(impact::undo(operation));
     }
-    explain(view).filter(|_| writes == ExpectedWrites::Stop).and_then(|why| why.remedy)
+    explain(view).filter(|_| writes == ExpectedWrites::Stop).and_then(|explanation| explanation.remedy)
 }
 
 /// Returns the voters that can receive a leadership transfer.
 fn successors(now: &Evidence<'_>, leader: &NodeView, to: Option<NodeId>) -> Option<Vec<NodeId>> {
-    let is_ready = |voter: &NodeId| *voter != leader.id && now.is_able(leader, *voter);
+    let is_ready = |voter: &NodeId| *voter != leader.id && now.can_acknowledge(leader, *voter);
     let voters = now.view.members.voters().iter().copied().filter(is_ready);
     let successors: Vec<_> = voters.filter(|voter| to.is_none_or(|to| to == *voter)).collect();
     (!successors.is_empty()).then_some(successors)
 }
 
 /// Whether a leadership transfer is in progress.
-fn hands_over(leader: &NodeView) -> bool {
-    leader.own.as_ref().is_some_and(|own| own.metrics.recent.transfer.is_some())
+fn is_transferring(leader: &NodeView) -> bool {
+    leader.own.as_ref().is_some_and(|report| report.metrics.recent.transfer.is_some())
 }
 
 /// Whether a voter has a higher term than the leader, which will force the leader to step down.
-fn is_outrun(view: &ClusterView, leader: &NodeView) -> bool {
+fn has_stale_term(view: &ClusterView, leader: &NodeView) -> bool {
     view.nodes.iter().any(|node| node.term > leader.term && view.members.is_voter(node.id))
 }
 
 /// Returns the log position that each follower may soon reach. In-flight entries still arrive, and
 /// a leader that stays connected sends the rest.
-fn sent(now: &Evidence<'_>, then: &ClusterView) -> Vec<(NodeId, LogPosition)> {
+fn reachable_log_positions(now: &Evidence<'_>, projected: &ClusterView) -> Vec<(NodeId, LogPosition)> {
     let Some((leader, last)) = now.leader().and_then(|leader| Some((leader, leader.last?))) else { return Vec::new() };
-    let goes_on = then.node(leader.id).is_some_and(NodeView::is_running);
+    let keeps_running = projected.node(leader.id).is_some_and(NodeView::is_running);
     let reached = |follower: &FollowerProgress| {
         if !now.view.are_connected(leader.id, follower.id) {
             return None;
         }
-        let has_all = goes_on && then.are_connected(leader.id, follower.id);
+        let has_all = keeps_running && projected.are_connected(leader.id, follower.id);
         let sent = Index(follower.next_index?.0.saturating_sub(1)).min(last.index);
         let sent = if has_all { last.index } else { sent };
         Some((follower.id, LogPosition { index: sent, term: leader.term_at(sent)? }))
@@ -134,7 +137,7 @@ fn sent(now: &Evidence<'_>, then: &ClusterView) -> Vec<(NodeId, LogPosition)> {
 
 /// Truncates the logs of stopped nodes to their synced entries, because the rest may be lost on
 /// restart. Returns the last positions before truncation.
-fn drop_unsynced(view: &ClusterView, then: &mut ClusterView) -> Vec<(NodeId, LogPosition)> {
+fn drop_unsynced(view: &ClusterView, projected: &mut ClusterView) -> Vec<(NodeId, LogPosition)> {
     let cut = |node: &mut NodeView| {
         let before = &view.node(node.id)?.run_state;
         let has_ended = matches!(before, RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Starting);
@@ -142,33 +145,34 @@ fn drop_unsynced(view: &ClusterView, then: &mut ClusterView) -> Vec<(NodeId, Log
         let durable = LogPosition { index, term: node.term_at(index)? };
         Some((node.id, node.last.replace(durable)?))
     };
-    then.nodes.iter_mut().filter_map(cut).collect()
+    projected.nodes.iter_mut().filter_map(cut).collect()
 }
 
 /// Returns the best case, in which degraded links and slow disks work and all log repairs are done.
-fn at_best(then: &ClusterView) -> ClusterView {
-    let mut best = then.clone();
+fn best_case(projected: &ClusterView) -> ClusterView {
+    let mut best = projected.clone();
     best.links.retain(|link| match link.rule {
-        LinkRule::Delay { delay_us, .. } => delay_us >= ENDLESS_US,
+        LinkRule::Delay { delay_us, .. } => delay_us >= INFINITE_DELAY_US,
         rule => rule.stops_all(),
     });
     best.links.iter_mut().for_each(|link| link.rule = impact::CUT);
     for node in &mut best.nodes {
         node.followers.iter_mut().flatten().for_each(|follower| follower.counted = true);
-        if let Some(own) = &mut node.own {
-            (own.status.quarantined, own.status.receiving) = (false, None);
+        if let Some(report) = &mut node.own {
+            report.status.quarantined = false;
+            report.status.receiving = None;
         }
     }
-    stop_disks(&mut best, ENDLESS_US);
+    stop_disks(&mut best, INFINITE_DELAY_US);
     best
 }
 
 /// Returns the worst case, in which degraded links are cut, slow disks stall and unresponsive nodes
 /// are down.
-fn at_worst(then: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> ClusterView {
-    let mut worst = then.clone();
+fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> ClusterView {
+    let mut worst = projected.clone();
     for link in &mut worst.links {
-        let hinders = match link.rule {
+        let is_degraded = match link.rule {
             // A corrupt message may close the connection, and a bandwidth limit may delay
             // heartbeats.
             LinkRule::Cut { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => true,
@@ -176,7 +180,7 @@ fn at_worst(then: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> ClusterV
             LinkRule::Delay { delay_us, jitter_us } => 2 * (delay_us + jitter_us) > timers.shortest_us,
             LinkRule::Duplicate { .. } | LinkRule::Reorder { .. } => false,
         };
-        if hinders {
+        if is_degraded {
             link.rule = impact::CUT;
         }
     }
@@ -187,7 +191,7 @@ fn at_worst(then: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> ClusterV
         let is_cut_off = now.leader().is_some_and(|leader| !now.view.are_connected(leader.id, node.id));
         matches!(node.run_state, RunState::Unreachable { .. })
             || lagging.contains(&node.id)
-            || matches!(before, Some(Presence::Silent { .. } | Presence::Unheard)) && !is_cut_off
+            || (matches!(before, Some(Presence::Silent { .. } | Presence::Unheard)) && !is_cut_off)
     };
     for node in worst.nodes.iter_mut().filter(|node| is_missing(node)) {
         if matches!(node.run_state, RunState::Unreachable { .. } | RunState::Running) {
@@ -204,31 +208,33 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
     };
     let per_second = leader.vitals.applied_per_second.unwrap_or(0.0);
     // Up to one election timeout's worth of entries may normally be in flight.
-    let usual = LAG_MAX.max((f64::from(per_second) * now.patience_us as f64 / 1e6) as u64);
-    let lags = |it: &&FollowerProgress| {
-        it.mode != Some(ProgressMode::Replicate) || it.match_index.is_none_or(|has| has.0 + usual < commit.0)
+    let usual = LAG_MAX.max((f64::from(per_second) * now.max_election_timeout_us as f64 / 1e6) as u64);
+    let lags = |follower: &&FollowerProgress| {
+        follower.mode != Some(ProgressMode::Replicate)
+            || follower.match_index.is_none_or(|has| has.0 + usual < commit.0)
     };
-    leader.followers.iter().flatten().filter(lags).map(|it| it.id).collect()
+    leader.followers.iter().flatten().filter(lags).map(|follower| follower.id).collect()
 }
 
 /// Treats nodes with a disk delay of at least `from_us` as paused, and removes all other disk
 /// delays.
-fn stop_disks(then: &mut ClusterView, from_us: u64) {
+fn stop_disks(projected: &mut ClusterView, from_us: u64) {
     let slow = |fault: &crate::model::ActiveFault| fault.disk_delay_us.is_some_and(|us| us >= from_us);
-    let stands: Vec<NodeId> = then.faults.iter().filter(|fault| slow(fault)).flat_map(|it| it.nodes.clone()).collect();
-    then.faults.retain(|fault| fault.disk_delay_us.is_none());
-    for node in &mut then.nodes {
+    let stalled: Vec<NodeId> =
+        projected.faults.iter().filter(|fault| slow(fault)).flat_map(|member| member.nodes.clone()).collect();
+    projected.faults.retain(|fault| fault.disk_delay_us.is_none());
+    for node in &mut projected.nodes {
         // A write that waits for much longer than usual may never end.
         let usual_us = node.vitals.sync.p99_us.unwrap_or(0);
         let is_stuck = node.vitals.unsynced_us.take().is_some_and(|us| us > from_us.max(2 * usual_us));
-        if (is_stuck || stands.contains(&node.id)) && node.run_state == RunState::Running {
+        if (is_stuck || stalled.contains(&node.id)) && node.run_state == RunState::Running {
             node.run_state = RunState::Paused;
         }
     }
 }
 
 /// The state that a cluster reaches without further intervention.
-struct Course {
+struct Scenario {
     /// Whether the current leader keeps its leadership.
     stays: bool,
     /// The nodes that could win an election.
@@ -237,30 +243,33 @@ struct Course {
     can_commit: Vec<NodeId>,
 }
 
-impl Course {
+impl Scenario {
     /// Evaluates a projected cluster. `sent` holds the log positions that nodes may still reach.
-    fn of(leader: Option<&NodeView>, mut then: ClusterView, sent: &[(NodeId, LogPosition)]) -> Self {
+    fn of(leader: Option<&NodeView>, mut projected: ClusterView, sent: &[(NodeId, LogPosition)]) -> Self {
         let mut can_win = Vec::new();
-        for place in 0..then.nodes.len() {
-            let (node, last) = (then.nodes[place].id, then.nodes[place].last);
+        for position in 0..projected.nodes.len() {
+            let node = projected.nodes[position].id;
+            let last = projected.nodes[position].last;
             let sent = sent.iter().find(|(id, _)| *id == node).map(|(_, last)| *last);
-            then.nodes[place].last = last.max(sent.filter(|_| last.is_some()));
-            if Evidence::of(&then).can_win(node) {
+            projected.nodes[position].last = last.max(sent.filter(|_| last.is_some()));
+            if Evidence::of(&projected).can_win(node) {
                 can_win.push(node);
             }
-            then.nodes[place].last = last;
+            projected.nodes[position].last = last;
         }
-        let then = &then;
-        let seen = Evidence::of(then);
-        let runs = |node: NodeId| then.node(node).is_some_and(|node| !seen.presence(node).is_gone());
-        let stays = leader.and_then(|leader| then.node(leader.id)).filter(|leader| {
+        let projected = &projected;
+        let evidence = Evidence::of(projected);
+        let runs = |node: NodeId| projected.node(node).is_some_and(|node| !evidence.presence(node).is_gone());
+        let stays = leader.and_then(|leader| projected.node(leader.id)).filter(|leader| {
             runs(leader.id)
-                && then.members.is_voter(leader.id)
-                && then.members.is_majority(|voter| voter == leader.id || seen.counts(leader, voter))
+                && projected.members.is_voter(leader.id)
+                && projected
+                    .members
+                    .is_majority(|voter| voter == leader.id || evidence.counts_toward_quorum(leader, voter))
         });
         let can_lead = stays.map_or_else(|| can_win.clone(), |leader| vec![leader.id]);
-        let meets = |node: NodeId| runs(node) && can_lead.iter().any(|leader| then.are_connected(*leader, node));
-        let can_commit = then.nodes.iter().filter(|node| !node.is_quarantined()).map(|node| node.id);
+        let meets = |node: NodeId| runs(node) && can_lead.iter().any(|leader| projected.are_connected(*leader, node));
+        let can_commit = projected.nodes.iter().filter(|node| !node.is_quarantined()).map(|node| node.id);
         Self { stays: stays.is_some(), can_win, can_commit: can_commit.filter(|node| meets(*node)).collect(), can_lead }
     }
 }
@@ -276,7 +285,7 @@ struct Timers {
     /// The upper estimate of the commit latency.
     commit_us: u64,
     /// How long the cluster has had no leader although a node could win an election.
-    struggles_us: u64,
+    leaderless_us: u64,
 }
 
 impl Timers {
@@ -285,18 +294,18 @@ impl Timers {
         let could_win = || view.nodes.iter().any(|node| now.can_win(node.id));
         let reports = || view.nodes.iter().filter_map(|node| node.own.as_ref());
         let shortest_us = shortest_election_timeout(&view.nodes) * TICK_US;
-        let drawn_us = reports().map(|own| own.status.election_timeout * TICK_US).max().unwrap_or(0);
+        let drawn_us = reports().map(|report| report.status.election_timeout * TICK_US).max().unwrap_or(0);
         let of_leader = leader.and_then(|leader| leader.own.as_ref()?.metrics.commit_latency.p99_us);
-        let measured = || reports().filter_map(|own| own.metrics.commit_latency.p99_us).max();
+        let measured = || reports().filter_map(|report| report.metrics.commit_latency.p99_us).max();
         // Without a measured commit latency, estimate it from sync times and network round trips.
-        let by_disks = || reports().filter_map(|own| own.metrics.sync.p99_us).max().map(|us| 2 * us);
+        let by_disks = || reports().filter_map(|report| report.metrics.sync.p99_us).max().map(|us| 2 * us);
         let links = view.nodes.iter().flat_map(|node| &node.surroundings.links);
         let round_trip_us = links.filter_map(|link| link.round_trip_us).min().unwrap_or(0);
         Self {
             shortest_us,
             longest_us: drawn_us.max(2 * shortest_us),
-            heartbeat_us: reports().map(|own| own.heartbeat_ticks * TICK_US).max().unwrap_or(shortest_us / 3),
-            struggles_us: if leader.is_none() && could_win() { now.since_leader_us().unwrap_or(0) } else { 0 },
+            heartbeat_us: reports().map(|report| report.heartbeat_ticks * TICK_US).max().unwrap_or(shortest_us / 3),
+            leaderless_us: if leader.is_none() && could_win() { now.since_leader_us().unwrap_or(0) } else { 0 },
             commit_us: of_leader.or_else(measured).or_else(by_disks).unwrap_or(0).max(COMMIT_US).max(round_trip_us),
         }
     }
@@ -312,22 +321,22 @@ impl Timers {
     }
 
     /// Predicts how long writes pause until a new leader commits an entry.
-    fn wait(&self, operation: &Operation, leader: Option<&NodeView>, then: &ClusterView) -> ExpectedWrites {
+    fn wait(&self, operation: &Operation, leader: Option<&NodeView>, projected: &ClusterView) -> ExpectedWrites {
         let elect_us = self.longest_us + self.heartbeat_us + self.election_us();
         let Some(leader) = leader else {
             // A restarted node needs time to start, and then waits for an election timeout.
             let start_us = if matches!(operation, Operation::Restart(_)) { 2 * self.shortest_us } else { 0 };
             // Nodes that all wait for a leader may split the votes once.
-            let waits_us = 2 * (self.struggles_us + self.longest_us);
+            let waits_us = 2 * (self.leaderless_us + self.longest_us);
             return ExpectedWrites::Wait { least_us: 0, most_us: start_us + waits_us + elect_us };
         };
-        let runs = then.node(leader.id).is_some_and(NodeView::is_running);
-        if runs && !then.members.is_voter(leader.id) {
-            return self.hand_over();
+        let runs = projected.node(leader.id).is_some_and(NodeView::is_running);
+        if runs && !projected.members.is_voter(leader.id) {
+            return self.transfer_pause();
         }
-        let hears = |voter: NodeId| runs && (voter == leader.id || !then.is_cut(leader.id, voter));
+        let has_contact = |voter: NodeId| runs && (voter == leader.id || !projected.is_cut(leader.id, voter));
         let quiet_us = self.shortest_us.saturating_sub(self.heartbeat_us);
-        if then.members.is_majority(|voter| !hears(voter)) {
+        if projected.members.is_majority(|voter| !has_contact(voter)) {
             return ExpectedWrites::Wait { least_us: quiet_us, most_us: elect_us };
         }
         // Followers that still receive heartbeats refuse to vote until the old leader steps down.
@@ -335,19 +344,20 @@ impl Timers {
     }
 
     /// Predicts how long writes pause during a leadership transfer.
-    fn hand_over(&self) -> ExpectedWrites {
+    fn transfer_pause(&self) -> ExpectedWrites {
         ExpectedWrites::Wait { least_us: 0, most_us: self.shortest_us + 6 * self.commit_us }
     }
 }
 
 /// Returns the leader's uncommitted entries that a successor may lack.
-fn at_risk(view: &ClusterView, then: &ClusterView, leader: &NodeView, can_lead: &[NodeId]) -> Option<AtRisk> {
-    let (last, commit) = (leader.last?.index, leader.commit?);
+fn at_risk(view: &ClusterView, projected: &ClusterView, leader: &NodeView, can_lead: &[NodeId]) -> Option<AtRisk> {
+    let last = leader.last?.index;
+    let commit = leader.commit?;
     let others = can_lead.iter().filter(|node| **node != leader.id);
     let held = others.filter_map(|node| view.node(*node)?.last).map(|last| last.index).min().unwrap_or(Index::ZERO);
     let first = held.max(commit).next();
     let entries = (first <= last).then_some((first, last));
-    let takes_more = then.node(leader.id).is_some_and(NodeView::is_running);
+    let takes_more = projected.node(leader.id).is_some_and(NodeView::is_running);
     (entries.is_some() || takes_more).then_some(AtRisk { node: leader.id, entries, takes_more })
 }
 
@@ -355,7 +365,7 @@ impl Evidence<'_> {
     /// Whether the leader is currently in two-way contact with a majority.
     pub(super) fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
         !self.presence(leader).is_gone()
-            && self.since_leader_us().is_some_and(|since_us| since_us <= self.patience_us)
-            && self.view.members.is_majority(|voter| voter == leader.id || self.counts(leader, voter))
+            && self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us)
+            && self.view.members.is_majority(|voter| voter == leader.id || self.counts_toward_quorum(leader, voter))
     }
 }

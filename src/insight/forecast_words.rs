@@ -60,35 +60,39 @@ fn risk(at_risk: &AtRisk) -> String {
 
 /// Formats a complete forecast as sanitized text.
 #[must_use]
-pub fn sentence(view: &ClusterView, forecast: &Forecast) -> String {
-    let of = |wanted: &dyn Fn(&NodeView) -> bool| {
+pub fn forecast_sentence(view: &ClusterView, forecast: &Forecast) -> String {
+    let list_nodes = |wanted: &dyn Fn(&NodeView) -> bool| {
         let nodes: Vec<_> = view.nodes.iter().filter(|node| wanted(node)).map(|node| node.id).collect();
         (!nodes.is_empty()).then(|| format_node_ids(&nodes))
     };
     let counts = |node: &NodeView| forecast.can_commit.contains(&node.id);
-    let behind = of(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());
-    let silent = of(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
-    let said = [
+    let behind = list_nodes(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());
+    let silent = list_nodes(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
+    let parts = [
         Some(forecast_in_short(forecast)),
         behind.map(|behind| format!("{behind} left behind")),
         silent.map(|silent| format!("possibly down: {silent}")),
         forecast.at_risk.as_ref().map(risk),
         forecast.remedy.as_ref().map(|remedy| format!("remedy: `{}`", grammar::print(remedy))),
     ];
-    let said = safe(&said.into_iter().flatten().collect::<Vec<_>>().join("; "));
-    if forecast.is_estimate { format!("estimate: {said}") } else { said }
+    let parts = safe(&parts.into_iter().flatten().collect::<Vec<_>>().join("; "));
+    if forecast.is_estimate { format!("estimate: {parts}") } else { parts }
 }
 
 /// Predicts and describes the effect of an operation. The text is empty if nothing would change.
 #[must_use]
 pub fn expected(view: &ClusterView, operation: &Operation) -> String {
-    forecast(view, operation).map(|forecast| sentence(view, &forecast)).unwrap_or_default()
+    forecast(view, operation).map(|forecast| forecast_sentence(view, &forecast)).unwrap_or_default()
 }
 
-fn seen(seen: &ObservedOutcome, forecast: &Forecast) -> String {
-    match seen.leader {
-        Some((leader, _)) if seen.commits && seen.leader == forecast.leader => format!("{leader} stayed leader"),
-        Some((leader, _)) if seen.commits => format!("{leader} took over, writes paused {}", duration(seen.waited_us)),
+fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> String {
+    match observed.leader {
+        Some((leader, _)) if observed.commits && observed.leader == forecast.leader => {
+            format!("{leader} stayed leader")
+        }
+        Some((leader, _)) if observed.commits => {
+            format!("{leader} took over, writes paused {}", duration(observed.waited_us))
+        }
         Some((leader, _)) => format!("{leader} led, but writes stopped"),
         None => "no leader, writes stopped".to_owned(),
     }
@@ -100,30 +104,34 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
     let forecast = &past.forecast;
     match &past.judged {
         None => format!("expected: {}", forecast_in_short(forecast)),
-        Some(Judgement::Right { seen: what, in_time }) => {
+        Some(Judgement::Right { seen: observed, in_time }) => {
             let late = match (in_time, forecast.writes) {
                 (Some(false), ExpectedWrites::Wait { least_us, most_us }) => {
                     format!(", expected {}", interval(least_us, most_us))
                 }
                 _ => String::new(),
             };
-            format!("as expected, {}{late}", seen(what, forecast))
+            format!("as expected, {}{late}", describe_observation(observed, forecast))
         }
-        Some(Judgement::Wrong { seen: what, claims }) => {
+        Some(Judgement::Wrong { seen: observed, claims }) => {
             let of = match claims.as_slice() {
                 [ForecastClaim::Leader] => " for the leader",
                 [ForecastClaim::Writes] => " for writes",
                 _ => "",
             };
-            format!("the forecast{of} was WRONG: {}; expected: {}", seen(what, forecast), forecast_in_short(forecast))
+            format!(
+                "the forecast{of} was WRONG: {}; expected: {}",
+                describe_observation(observed, forecast),
+                forecast_in_short(forecast)
+            )
         }
-        Some(Judgement::Undecided(why)) => {
-            let why = match why {
+        Some(Judgement::Undecided(reason)) => {
+            let reason = match reason {
                 Undecided::Disturbed => "another event interfered",
                 Undecided::Unseen => "too few nodes reported",
                 Undecided::Unsure => "it depended on a slow or silent node or link",
             };
-            format!("the forecast was inconclusive: {why}")
+            format!("the forecast was inconclusive: {reason}")
         }
     }
 }
@@ -137,8 +145,8 @@ pub fn judged(past: &PastForecast) -> String {
 /// Formats the forecast accuracy statistics.
 #[must_use]
 pub fn score_words(score: &Score) -> String {
-    let Score { right, wrong, undecided, waits, in_time } = score;
+    let Score { right, wrong: problems, undecided, waits, in_time } = score;
     let pauses =
         if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
-    format!("{right} right, {wrong} wrong, {undecided} inconclusive{pauses}")
+    format!("{right} right, {problems} wrong, {undecided} inconclusive{pauses}")
 }

@@ -48,20 +48,24 @@ pub struct GroupHealth {
 
 /// Describes a member's problem, if it has one.
 fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
-    let (id, leader) = (node.id, view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id));
+    let id = node.id;
+    let leader = view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id);
     if let Some(cause) = Evidence::of(view).causes(node).first() {
-        return Some(super::causes::phrase(*cause, &id.to_string(), true));
+        return Some(super::causes::describe_cause(*cause, &id.to_string(), true));
     }
     if is_up_by_peers(view, node) {
         return None;
     }
     if node.failure().is_none() && is_lost_by_peers(node) {
-        return Some(super::words::list(&[(id, Hold::Lost)]));
+        return Some(super::words::describe_problems(&[(id, Hold::Lost)]));
     }
-    if let RunState::Unreachable { why, .. } = &node.run_state {
+    if let RunState::Unreachable { why: reason, .. } = &node.run_state {
         let failure =
             node.reach.as_ref().and_then(|reach| reach.failure).filter(|failure| *failure != ConnectFailure::Other);
-        return Some(format!("{id} is unreachable ({})", failure.map_or_else(|| safe(why), |it| it.name().to_owned())));
+        return Some(format!(
+            "{id} is unreachable ({})",
+            failure.map_or_else(|| safe(reason), |kind| kind.name().to_owned())
+        ));
     }
     let leader = leader?;
     let is_closed = |(from, to): &_| matches!(link(view, *from, *to).reachability, Reachability::Closed { .. });
@@ -79,7 +83,8 @@ impl GroupHealth {
 
     #[must_use]
     pub fn of(view: &ClusterView) -> Self {
-        let (writes, leader) = (verdict(view), view.known_leader());
+        let writes = verdict(view);
+        let leader = view.known_leader();
         let mut causes: Vec<_> = view.nodes.iter().filter_map(|node| cause(view, node)).collect();
         if causes.is_empty() && !writes.is_good() {
             causes.push(if leader.is_some() {
@@ -121,10 +126,8 @@ impl GroupHealth {
             GroupState::Warning => "warning",
             GroupState::Ok => "ok",
         };
-        let (leader, up) = (
-            self.leader.as_deref().unwrap_or("-"),
-            format!("{}/{}", number(self.up.map(|up| up as u64)), self.members),
-        );
+        let leader = self.leader.as_deref().unwrap_or("-");
+        let up = format!("{}/{}", number(self.up.map(|up| up as u64)), self.members);
         [
             safe(&self.name),
             state.into(),
@@ -194,8 +197,8 @@ impl GroupList {
     /// Formats a list of groups, such as `5 groups (A B C ...)`.
     #[must_use]
     pub fn names<'a>(groups: impl ExactSizeIterator<Item = &'a GroupHealth>) -> String {
-        let (count, names): (_, Vec<_>) =
-            (groups.len(), groups.take(NAMED_MAX).map(|group| safe(&group.name)).collect());
+        let count = groups.len();
+        let names: Vec<_> = groups.take(NAMED_MAX).map(|group| safe(&group.name)).collect();
         format!(
             "{} ({}{})",
             counted(count, "group", "groups"),

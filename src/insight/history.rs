@@ -17,10 +17,10 @@ const INTERRUPTIONS_MAX: usize = 16;
 const MARKS_MAX: usize = 64;
 
 /// A commit's time is recorded if no other commit occurred in this preceding interval.
-const GAP_US: u64 = 100_000;
+const COMMIT_GAP_US: u64 = 100_000;
 
 /// Shorter write pauses are not recorded as outages. A new leader's first commit takes this long.
-const BRIEF_US: u64 = 50_000;
+const OUTAGE_MIN_US: u64 = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
@@ -38,7 +38,7 @@ pub struct History {
     committed_us: u64,
 }
 
-pub(super) fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
+pub(super) fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
     if list.len() == max {
         list.remove(0);
     }
@@ -48,14 +48,14 @@ pub(super) fn push<T>(list: &mut Vec<T>, item: T, max: usize) {
 impl History {
     /// Records the times of election and commit events.
     pub fn event(&mut self, event: &ClusterEvent) {
-        let ClusterEventKind::Node { event: what, .. } = &event.what else { return };
-        let mark = match what.kind {
+        let ClusterEventKind::Node { event: raft_event, .. } = &event.what else { return };
+        let mark = match raft_event.kind {
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
             EventKind::BecameLeader => Mark::Elected,
             EventKind::Committed { .. } => {
                 let before_us = std::mem::replace(&mut self.committed_us, event.at_us);
                 let is_elected = self.marks.back().is_some_and(|(_, mark)| *mark == Mark::Elected);
-                if !is_elected && event.at_us < before_us.saturating_add(GAP_US) {
+                if !is_elected && event.at_us < before_us.saturating_add(COMMIT_GAP_US) {
                     return;
                 }
                 Mark::Committed
@@ -70,31 +70,31 @@ impl History {
 
     /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
     pub fn see(&mut self, view: &mut ClusterView) -> Option<OutageParts> {
-        self.see_leader(view);
-        self.see_lags(view);
-        let ended = self.see_writes(view);
-        self.see_moment(view);
-        self.see_faults(view);
+        self.record_leader(view);
+        self.record_lags(view);
+        let ended = self.record_writes(view);
+        self.record_sample(view);
+        self.record_faults(view);
         view.past = Arc::clone(&self.past);
         ended
     }
 
-    fn see_leader(&mut self, view: &ClusterView) {
+    fn record_leader(&mut self, view: &ClusterView) {
         let Some((leader, term)) = view.leader().and_then(|leader| Some((leader.id, leader.term?))) else { return };
         if self.past.leaders.last().is_none_or(|last| last.term < term) {
             let led = PastLeader { term, leader, since_us: view.now_us };
-            push(&mut Arc::make_mut(&mut self.past).leaders, led, LEADERS_MAX);
+            push_bounded(&mut Arc::make_mut(&mut self.past).leaders, led, LEADERS_MAX);
         }
     }
 
-    fn see_lags(&mut self, view: &ClusterView) {
+    fn record_lags(&mut self, view: &ClusterView) {
         let Some(leader) = view.leader() else { return };
         let last = leader.last.map_or(0, |last| last.index.0);
         let lags =
             leader.followers.iter().flatten().filter_map(|one| Some((one.id, last.saturating_sub(one.match_index?.0))));
         for (node, entries) in lags {
             let known = self.past.lags.iter().position(|lag| lag.node == node);
-            let most = known.and_then(|place| self.past.lags.get(place)).map_or(0, |lag| lag.entries);
+            let most = known.and_then(|position| self.past.lags.get(position)).map_or(0, |lag| lag.entries);
             if (entries == 0 && known.is_some()) || entries > most {
                 let lags = &mut Arc::make_mut(&mut self.past).lags;
                 lags.retain(|lag| lag.node != node);
@@ -105,7 +105,7 @@ impl History {
         }
     }
 
-    fn see_writes(&mut self, view: &ClusterView) -> Option<OutageParts> {
+    fn record_writes(&mut self, view: &ClusterView) -> Option<OutageParts> {
         let is_open = self.past.interruptions.last().is_some_and(|last| last.ended_us.is_none());
         match verdict(view) {
             // Neither a stopped clock nor the time before the first leader counts as an outage.
@@ -116,26 +116,31 @@ impl History {
                     return self.close(view.now_us);
                 }
             }
-            Verdict::Slow { .. } | Verdict::Stalled { .. } if is_open => self.look_again(view),
+            Verdict::Slow { .. } | Verdict::Stalled { .. } if is_open => self.update_outage_cause(view),
             // The time before the cluster's first commit is not an outage.
             Verdict::Slow { .. } | Verdict::Stalled { .. } if !has_committed(view) => {}
-            word @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
-                let began_us = view.now_us.saturating_sub(word.for_us().unwrap_or(0));
-                let (noticed_us, elected_us, ended_us) = (None, None, None);
-                let opened = Interruption { began_us, noticed_us, elected_us, ended_us, seen: alone(view) };
-                push(&mut Arc::make_mut(&mut self.past).interruptions, opened, INTERRUPTIONS_MAX);
+            status @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
+                let began_us = view.now_us.saturating_sub(status.for_us().unwrap_or(0));
+                let opened = Interruption {
+                    began_us,
+                    noticed_us: None,
+                    elected_us: None,
+                    ended_us: None,
+                    seen: without_history(view),
+                };
+                push_bounded(&mut Arc::make_mut(&mut self.past).interruptions, opened, INTERRUPTIONS_MAX);
             }
         }
         None
     }
 
     /// Replaces the view saved for the current outage if the new view shows a lasting cause.
-    fn look_again(&mut self, view: &ClusterView) {
-        let tells = |view: &ClusterView| explain(view).is_some_and(|why| !why.reason.is_passing());
-        if self.past.interruptions.last().is_some_and(|open| !tells(&open.seen)) && tells(view) {
+    fn update_outage_cause(&mut self, view: &ClusterView) {
+        let has_cause = |view: &ClusterView| explain(view).is_some_and(|explanation| !explanation.reason.is_passing());
+        if self.past.interruptions.last().is_some_and(|open| !has_cause(&open.seen)) && has_cause(view) {
             let interruptions = &mut Arc::make_mut(&mut self.past).interruptions;
             if let Some(open) = interruptions.last_mut() {
-                open.seen = alone(view);
+                open.seen = without_history(view);
             }
         }
     }
@@ -152,7 +157,7 @@ impl History {
         let from_us = open.elected_us.unwrap_or(open.began_us);
         open.ended_us = Some(since(from_us, Mark::Committed).next().unwrap_or(now_us));
         let outage = open.outage(now_us);
-        if outage.for_us < BRIEF_US {
+        if outage.for_us < OUTAGE_MIN_US {
             Arc::make_mut(&mut self.past).interruptions.pop();
             return None;
         }
@@ -166,7 +171,7 @@ fn has_committed(view: &ClusterView) -> bool {
 }
 
 /// Clones a view without its history, so that saved views do not retain earlier ones.
-fn alone(view: &ClusterView) -> Arc<ClusterView> {
+fn without_history(view: &ClusterView) -> Arc<ClusterView> {
     Arc::new(ClusterView { past: Arc::default(), ..view.clone() })
 }
 

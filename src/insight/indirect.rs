@@ -27,7 +27,7 @@ fn is_rejected(node: &NodeView) -> bool {
 }
 
 /// Classifies an unreachable member by its connection error or by its peers' reports.
-pub(super) fn unreachable(node: &NodeView, silent_us: Option<u64>) -> Option<Hold> {
+pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Option<Hold> {
     match node.failure() {
         Some(ConnectFailure::Reported(cause)) => Some(Hold::Reported(cause)),
         Some(failure) => Some(Hold::Unreachable { failure, silent_us }),
@@ -42,7 +42,7 @@ impl Evidence<'_> {
         let is_up = |voter| self.view.node(voter).is_some_and(|node| self.presence(node) == Presence::Up);
         self.view.is_polled()
             && self.view.knows_voters()
-            && self.witness().is_some()
+            && self.commit_source().is_some()
             && !self.view.members.is_majority(is_up)
     }
 
@@ -67,7 +67,7 @@ pub fn is_up_by_peers(view: &ClusterView, node: &NodeView) -> bool {
 }
 
 /// A note that names the members which were not checked directly.
-pub(super) fn note(view: &ClusterView) -> Option<String> {
+pub(super) fn indirect_evidence_note(view: &ClusterView) -> Option<String> {
     let nodes: Vec<_> = view.nodes.iter().filter(|node| is_up_by_peers(view, node)).map(|node| node.id).collect();
     (!nodes.is_empty())
         .then(|| format!("only the other members confirm {}, which this console cannot ask", format_node_ids(&nodes)))

@@ -17,14 +17,14 @@ impl Evidence<'_> {
 
     /// Whether a member serves another cluster. A member in contact with our leader is exempt,
     /// because then the console merely has a wrong address.
-    pub(super) fn is_stray(&self, node: NodeId) -> bool {
+    pub(super) fn is_in_other_cluster(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
-            && self.silence_us(node).is_none_or(|us| us > self.patience_us / 2)
+            && self.silence_us(node).is_none_or(|us| us > self.max_election_timeout_us / 2)
     }
 
     /// Whether a node whose data directory was rejected by its peers may have formed its own
     /// cluster.
-    fn has_founded_again(&self, node: &NodeView) -> bool {
+    fn has_formed_second_cluster(&self, node: &NodeView) -> bool {
         let is_alone =
             node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [node.id]);
         self.has_alarm(node.id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone)
@@ -32,24 +32,26 @@ impl Evidence<'_> {
 
     pub(super) fn integrity_step(&self) -> Option<NextStep> {
         let members = || self.view.nodes.iter().map(|node| node.id);
-        if let Some(node) = members().find(|node| self.is_stray(*node)) {
-            return Some(NextStep::say(format!(
+        if let Some(node) = members().find(|node| self.is_in_other_cluster(*node)) {
+            return Some(NextStep::new(format!(
                 "stop {node}, because its clients use another database. Keep its data directory, which may hold their \
                  writes, and then replace the member"
             )));
         }
         // Replacing a member needs a leader. If a majority was wiped, recovery is suggested
         // instead.
-        if let Some(node) = self.view.nodes.iter().find(|node| self.leader().is_some() && self.has_founded_again(node))
+        if let Some(node) =
+            self.view.nodes.iter().find(|node| self.leader().is_some() && self.has_formed_second_cluster(node))
         {
-            return Some(NextStep::say(format!(
+            return Some(NextStep::new(format!(
                 "stop {} and keep its data directory, which may hold writes that it acknowledged in a second cluster. Then \
                  use `member replace` (docs/operating/backup.md)",
                 node.id
             )));
         }
         self.view.data_alarm()?;
-        let absent: Vec<_> = self.view.nodes.iter().filter(|node| !self.reports(node)).map(|node| node.id).collect();
+        let absent: Vec<_> =
+            self.view.nodes.iter().filter(|node| !self.is_reporting(node)).map(|node| node.id).collect();
         // A CORRUPT alarm may name an intact member, because the leader that raises it may be the
         // damaged one.
         let diverged: Vec<_> = members().filter(|node| self.has_diverged(*node)).collect();
@@ -72,8 +74,8 @@ impl Evidence<'_> {
             .reporting()
             .find(|node| !node.is_learner)
             .and_then(|node| self.procedure(Repair::CompareData, node.id));
-        let compare = compare.unwrap_or_else(|| NextStep::say("compare the data of all members"));
-        Some(NextStep { command: compare.command, ..NextStep::say(format!("{text}, {}", compare.text)) })
+        let compare = compare.unwrap_or_else(|| NextStep::new("compare the data of all members"));
+        Some(NextStep { command: compare.command, ..NextStep::new(format!("{text}, {}", compare.text)) })
     }
 }
 
@@ -87,13 +89,15 @@ pub fn endpoints_disagree(view: &ClusterView) -> bool {
 /// A message for each member whose clients may have used a second cluster.
 #[must_use]
 pub fn second_clusters(view: &ClusterView) -> Vec<String> {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let finding = |node: &NodeView| {
         let id = node.id;
-        if seen.is_stray(id) {
+        if evidence.is_in_other_cluster(id) {
             return Some(format!("another cluster responds at the address of {id}"));
         }
-        seen.has_founded_again(node).then(|| format!("{id} may have acknowledged writes in a second cluster"))
+        evidence
+            .has_formed_second_cluster(node)
+            .then(|| format!("{id} may have acknowledged writes in a second cluster"))
     };
     view.nodes.iter().filter_map(finding).collect()
 }

@@ -17,23 +17,23 @@ const MANY_ELECTIONS: u32 = 3;
 const RECENT_TERMS: u64 = 8;
 
 /// Leader failures are consecutive if the leaders were elected within this many election timeouts.
-const IN_A_ROW: u64 = 20;
+const CONSECUTIVE_WINDOW_TIMEOUTS: u64 = 20;
 
 /// An obstacle to ignore when checking whether a node could win an election.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum But {
+enum Ignore {
     Nothing,
     Disks,
     Logs,
 }
 
 impl Evidence<'_> {
-    pub(super) fn why_no_leader(&self, needed: usize) -> Reason {
-        if self.view.knows_voters() && self.winner(But::Nothing).is_none() {
-            return self.why_nobody_can_win();
+    pub(super) fn explain_no_leader(&self, needed: usize) -> Reason {
+        if self.view.knows_voters() && self.winner(Ignore::Nothing).is_none() {
+            return self.explain_no_viable_candidate();
         }
         let elections = self.recent().map(|(_, recent)| recent.campaigns).max().unwrap_or(0);
-        if let Some(reason) = self.why_leaders_step_down() {
+        if let Some(reason) = self.explain_leaders_step_down() {
             return reason;
         }
         let missing = self.faulty_links();
@@ -44,22 +44,22 @@ impl Evidence<'_> {
             return Reason::SplitVotes { elections };
         }
         let campaigns = |role: Role| {
-            let nodes = self.view.nodes.iter().filter(move |node| node.role == Some(role) && self.reports(node));
+            let nodes = self.view.nodes.iter().filter(move |node| node.role == Some(role) && self.is_reporting(node));
             nodes.max_by_key(|node| votes(node))
         };
         let candidate = campaigns(Role::Candidate).or_else(|| campaigns(Role::PreCandidate));
         // Only some engines report the votes that a candidate has.
         if let Some(candidate) = candidate.filter(|candidate| candidate.status().is_some()) {
-            return self.why_not_elected(candidate, needed);
+            return self.explain_not_elected(candidate, needed);
         }
-        let unheard = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.reports(node));
+        let unheard = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.is_reporting(node));
         let unheard: Vec<_> = self.view.members.voters().iter().filter(unheard).copied().collect();
         if self.view.is_polled() && self.is_overdue() {
-            let mut missing = self.broken(None);
+            let mut missing = self.broken_links(None);
             if !missing.is_empty() {
                 missing.splice(
                     ..0,
-                    unheard.iter().filter_map(|id| Some((*id, self.hold_of_presence(self.view.node(*id)?)?))),
+                    unheard.iter().filter_map(|id| Some((*id, self.presence_problem(self.view.node(*id)?)?))),
                 );
                 return Reason::NobodyCanWin { missing };
             }
@@ -72,32 +72,33 @@ impl Evidence<'_> {
 
     /// Whether the cluster has had no leader for more than two election timeouts.
     pub(super) fn is_overdue(&self) -> bool {
-        self.since_leader_us().is_some_and(|since_us| since_us > 2 * self.patience_us)
+        self.since_leader_us().is_some_and(|since_us| since_us > 2 * self.max_election_timeout_us)
     }
 
     fn recent(&self) -> impl Iterator<Item = (&NodeView, &Recent)> {
         self.view
             .nodes
             .iter()
-            .filter(|node| self.reports(node))
+            .filter(|node| self.is_reporting(node))
             .filter_map(|node| Some((node, &node.own.as_ref()?.metrics.recent)))
     }
 
     /// Describes a candidate's election progress and the refusals it has received.
-    fn why_not_elected(&self, candidate: &NodeView, needed: usize) -> Reason {
+    fn explain_not_elected(&self, candidate: &NodeView, needed: usize) -> Reason {
         let pre_vote = candidate.role == Some(Role::PreCandidate);
         let status = candidate.status();
         let refusals = status.map_or(&[][..], |status| &status.refusals);
         let clause = |voter: NodeId| {
-            let told = self.recent().find(|(node, _)| node.id == voter)?.1.refused.iter();
-            Some((voter, told.into_iter().find(|told| told.candidate == candidate.id)?.why))
+            let refusal = self.recent().find(|(node, _)| node.id == voter)?.1.refused.iter();
+            Some((voter, refusal.into_iter().find(|refusal| refusal.candidate == candidate.id)?.why))
         };
         let by: Vec<_> = refusals.iter().filter_map(|voter| clause(*voter)).collect();
         if !by.is_empty() && !self.view.members.is_majority(|voter| !refusals.contains(&voter)) {
             return Reason::VotesRefused { candidate: candidate.id, pre_vote, by };
         }
         let has_answered = |voter: NodeId| {
-            voter == candidate.id || status.is_some_and(|it| it.votes.contains(&voter) || it.refusals.contains(&voter))
+            voter == candidate.id
+                || status.is_some_and(|state| state.votes.contains(&voter) || state.refusals.contains(&voter))
         };
         let silent = self.view.members.voters().iter().copied().filter(|voter| !has_answered(*voter)).collect();
         Reason::Electing { candidate: candidate.id, pre_vote, votes: votes(candidate), needed, silent }
@@ -108,88 +109,91 @@ impl Evidence<'_> {
     }
 
     /// Why a voter cannot take part in an election.
-    fn disabled(&self, node: NodeId, but: But) -> Option<Hold> {
-        let it = self.view.node(node)?;
-        self.hold_of_presence(it)
-            .filter(|hold| !matches!(hold, Hold::Unheard | Hold::Unknown | Hold::Lost | Hold::Unreachable { .. }))
+    fn voting_problem(&self, node: NodeId, ignore: Ignore) -> Option<Hold> {
+        let member = self.view.node(node)?;
+        self.presence_problem(member)
+            .filter(|problem| !matches!(problem, Hold::Unheard | Hold::Unknown | Hold::Lost | Hold::Unreachable { .. }))
             .or_else(|| Some(Hold::Excluded { kind: self.exclusion(node)? }))
-            .or_else(|| self.disk_hold(it).filter(|_| but != But::Disks))
+            .or_else(|| self.blocked_disk_problem(member).filter(|_| ignore != Ignore::Disks))
     }
 
     /// Why a node may not stand for election.
-    fn barred(&self, node: NodeId, but: But) -> Option<Hold> {
-        let it = self.view.node(node)?;
-        let receives = it.status().and_then(|status| status.receiving).map(Hold::snapshot);
-        self.disabled(node, but).or_else(|| it.is_quarantined().then_some(Hold::Quarantined)).or(receives)
+    fn candidacy_problem(&self, node: NodeId, ignore: Ignore) -> Option<Hold> {
+        let member = self.view.node(node)?;
+        let receives = member.status().and_then(|status| status.receiving).map(Hold::snapshot);
+        self.voting_problem(node, ignore).or_else(|| member.is_quarantined().then_some(Hold::Quarantined)).or(receives)
     }
 
     /// Whether a voter would vote for this candidate.
-    fn would_vote(&self, voter: NodeId, candidate: NodeId, but: But) -> bool {
+    fn would_vote(&self, voter: NodeId, candidate: NodeId, ignore: Ignore) -> bool {
         if voter == candidate {
             return true;
         }
-        let refused = |why: VoteRefusal| {
-            let mut told = self.recent().filter(|(node, _)| node.id == voter).flat_map(|(_, recent)| &recent.refused);
-            told.any(|told| told.candidate == candidate && told.why == why)
+        let refused = |reason: VoteRefusal| {
+            let mut refusal =
+                self.recent().filter(|(node, _)| node.id == voter).flat_map(|(_, recent)| &recent.refused);
+            refusal.any(|refusal| refusal.candidate == candidate && refusal.why == reason)
         };
         let is_newer = || self.last_of(voter) > self.last_of(candidate) || refused(VoteRefusal::Quarantined);
-        self.disabled(voter, but).is_none() && self.are_connected(voter, candidate) && (but == But::Logs || !is_newer())
+        self.voting_problem(voter, ignore).is_none()
+            && self.are_connected(voter, candidate)
+            && (ignore == Ignore::Logs || !is_newer())
     }
 
     /// Whether a node could win an election.
-    fn wins(&self, candidate: NodeId, but: But) -> bool {
+    fn wins(&self, candidate: NodeId, ignore: Ignore) -> bool {
         self.view.members.is_voter(candidate)
-            && self.barred(candidate, but).is_none()
-            && self.view.members.is_majority(|voter| self.would_vote(voter, candidate, but))
+            && self.candidacy_problem(candidate, ignore).is_none()
+            && self.view.members.is_majority(|voter| self.would_vote(voter, candidate, ignore))
     }
 
     /// Whether a node could win an election now.
     pub(super) fn can_win(&self, candidate: NodeId) -> bool {
-        self.wins(candidate, But::Nothing)
+        self.wins(candidate, Ignore::Nothing)
     }
 
     /// Returns any node that could win an election.
-    fn winner(&self, but: But) -> Option<NodeId> {
-        self.view.nodes.iter().map(|node| node.id).find(|node| self.wins(*node, but))
+    fn winner(&self, ignore: Ignore) -> Option<NodeId> {
+        self.view.nodes.iter().map(|node| node.id).find(|node| self.wins(*node, ignore))
     }
 
     fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node))
     }
 
-    fn why_nobody_can_win(&self) -> Reason {
-        if self.winner(But::Disks).is_some() {
+    fn explain_no_viable_candidate(&self) -> Reason {
+        if self.winner(Ignore::Disks).is_some() {
             return Reason::VotesWait { missing: self.slow_disks() };
         }
-        if self.winner(But::Logs).is_some()
+        if self.winner(Ignore::Logs).is_some()
             && let Some(newest) = self
                 .voters()
-                .filter(|node| self.disabled(*node, But::Nothing).is_none())
+                .filter(|node| self.voting_problem(*node, Ignore::Nothing).is_none())
                 .max_by_key(|node| self.last_of(*node))
         {
             let last = self.last_of(newest);
             let lack: Vec<_> = self
                 .voters()
-                .filter(|node| self.barred(*node, But::Nothing).is_none() && self.last_of(*node) < last)
+                .filter(|node| self.candidacy_problem(*node, Ignore::Nothing).is_none() && self.last_of(*node) < last)
                 .collect();
             if !lack.is_empty() {
-                let missing = self.why_not_followed(newest).into_iter().chain(self.gone()).collect();
+                let missing = self.leadership_obstacles(newest).into_iter().chain(self.inactive_voters()).collect();
                 return Reason::NewestAway { newest, last: last.index, lack, missing };
             }
         }
-        let barred = |node: NodeId| Some((node, self.barred(node, But::Nothing)?));
+        let barred = |node: NodeId| Some((node, self.candidacy_problem(node, Ignore::Nothing)?));
         let missing: Vec<_> = self.voters().filter_map(barred).chain(self.cut_links()).collect();
         Reason::NobodyCanWin { missing }
     }
 
     /// Returns the problems that keep the node with the newest log from becoming leader.
-    fn why_not_followed(&self, newest: NodeId) -> Vec<(NodeId, Hold)> {
-        if let Some(hold) = self.barred(newest, But::Nothing) {
-            return vec![(newest, hold)];
+    fn leadership_obstacles(&self, newest: NodeId) -> Vec<(NodeId, Hold)> {
+        if let Some(problem) = self.candidacy_problem(newest, Ignore::Nothing) {
+            return vec![(newest, problem)];
         }
         self.cut_links()
             .into_iter()
-            .filter(|(_, hold)| matches!(hold, Hold::Cut { from, to } if *from == newest || *to == newest))
+            .filter(|(_, problem)| matches!(problem, Hold::Cut { from, to } if *from == newest || *to == newest))
             .collect()
     }
 
@@ -201,12 +205,12 @@ impl Evidence<'_> {
 
     /// Returns the links between running voters that lose or delay messages.
     fn faulty_links(&self) -> Vec<(NodeId, Hold)> {
-        let injected = self.running_pairs().filter_map(|(from, to)| Some((to, self.fault_hold(from, to)?)));
+        let injected = self.running_pairs().filter_map(|(from, to)| Some((to, self.link_fault_problem(from, to)?)));
         injected.chain(self.voters().filter_map(|voter| Some((voter, self.lateness(voter)?)))).collect()
     }
 
     fn running_pairs(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
-        let gone = self.gone();
+        let gone = self.inactive_voters();
         let running: Vec<_> = self.voters().filter(|voter| !gone.iter().any(|(gone, _)| gone == voter)).collect();
         let others = running.clone();
         running
@@ -219,37 +223,44 @@ impl Evidence<'_> {
     pub(super) fn lost_terms(&self) -> Vec<(Term, NodeId, StepDownReason)> {
         let newest = self.view.nodes.iter().filter_map(|node| node.term).max().unwrap_or_default();
         let lost = |led: &LedTerm| {
-            let why =
-                led.ended.filter(|why| matches!(why, StepDownReason::LostQuorum | StepDownReason::DiskStalled))?;
-            (led.term.0 + RECENT_TERMS > newest.0).then_some((led.term, why))
+            let reason = led
+                .ended
+                .filter(|reason| matches!(reason, StepDownReason::LostQuorum | StepDownReason::DiskStalled))?;
+            (led.term.0 + RECENT_TERMS > newest.0).then_some((led.term, reason))
         };
         let mut all: Vec<_> = self
             .recent()
-            .flat_map(|(node, recent)| recent.led.iter().filter_map(lost).map(|(term, why)| (term, node.id, why)))
+            .flat_map(|(node, recent)| recent.led.iter().filter_map(lost).map(|(term, reason)| (term, node.id, reason)))
             .collect();
         all.sort_unstable_by_key(|(term, ..)| std::cmp::Reverse(*term));
         all
     }
 
-    fn why_leaders_step_down(&self) -> Option<Reason> {
-        let (mut lost, elections) = (self.lost_terms(), self.elections());
+    fn explain_leaders_step_down(&self) -> Option<Reason> {
+        let mut lost = self.lost_terms();
+        let elections = self.elections();
         // A leader elected long ago had a stable term, so it is not one of the consecutive
         // failures.
-        lost.retain(|(term, ..)| elections.get(term).is_none_or(|won| won.ago_us < IN_A_ROW * self.patience_us));
-        let (term, leader, why) = *lost.first()?;
-        let missing = self.hinders(why);
-        (lost.len() > 1).then_some(Reason::LeadersStepDown { leader, term, why, times: lost.len(), missing })
+        lost.retain(|(term, ..)| {
+            elections
+                .get(term)
+                .is_none_or(|won| won.ago_us < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout_us)
+        });
+        let (term, leader, reason) = *lost.first()?;
+        let missing = self.step_down_causes(reason);
+        (lost.len() > 1).then_some(Reason::LeadersStepDown { leader, term, why: reason, times: lost.len(), missing })
     }
 
     /// Returns the disk or link problems that match a step-down reason.
-    pub(super) fn hinders(&self, why: StepDownReason) -> Vec<(NodeId, Hold)> {
-        if why == StepDownReason::DiskStalled { self.slow_disks() } else { self.faulty_links() }
+    pub(super) fn step_down_causes(&self, reason: StepDownReason) -> Vec<(NodeId, Hold)> {
+        if reason == StepDownReason::DiskStalled { self.slow_disks() } else { self.faulty_links() }
     }
 
     /// Returns the running voters that are blocked on their disks.
     fn slow_disks(&self) -> Vec<(NodeId, Hold)> {
         let slow = |voter| {
-            self.disabled(voter, But::Nothing).filter(|hold| matches!(hold, Hold::Disk { .. } | Hold::DiskStuck { .. }))
+            self.voting_problem(voter, Ignore::Nothing)
+                .filter(|problem| matches!(problem, Hold::Disk { .. } | Hold::DiskStuck { .. }))
         };
         self.voters().filter_map(|voter| Some((voter, slow(voter)?))).collect()
     }

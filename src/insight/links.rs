@@ -6,7 +6,7 @@
 use super::evidence::{Evidence, age_us};
 use super::indirect::is_confirmed_by_peers;
 use super::reason::{Hold, Reason};
-use super::words::list;
+use super::words::describe_problems;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
@@ -22,7 +22,7 @@ const PROBED_WITHIN_US: u64 = 1_500_000;
 const COUNTED_WITHIN_US: u64 = 11_000_000;
 
 /// The number of probes that shows that a sender has been running for a while.
-const SHOWN: u8 = 5;
+const PROBES_MIN: u8 = 5;
 
 /// The measured state of a link in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,22 +51,26 @@ pub struct MeasuredLink {
 /// Returns the measurements of the link from one node to another.
 #[must_use]
 pub fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
-        let (probed, now_us) = seen.probed(view.node(one)?, other)?;
+        let (probed, now_us) = evidence.link_measurements(view.node(one)?, other)?;
         let silent_for_us = now_us.saturating_sub(probed.heard_at_us?);
         probed.round_trip_us.filter(|_| silent_for_us < SILENT_US)
     });
-    MeasuredLink { reachability: seen.reachability(from, to), round_trip_us, is_broken: seen.is_broken(from, to) }
+    MeasuredLink {
+        reachability: evidence.reachability(from, to),
+        round_trip_us,
+        is_broken: evidence.is_broken(from, to),
+    }
 }
 
 /// Groups the live nodes into connected components. More than one group indicates a partition.
 #[must_use]
 pub fn groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let mut groups: Vec<Vec<NodeId>> = Vec::new();
-    for node in view.nodes.iter().filter(|node| !seen.presence(node).is_gone()).map(|node| node.id) {
-        let reaches = |group: &mut Vec<NodeId>| group.iter().any(|other| seen.are_connected(node, *other));
+    for node in view.nodes.iter().filter(|node| !evidence.presence(node).is_gone()).map(|node| node.id) {
+        let reaches = |group: &mut Vec<NodeId>| group.iter().any(|other| evidence.are_connected(node, *other));
         let joined: Vec<_> = groups.extract_if(.., reaches).flatten().chain([node]).collect();
         groups.push(joined);
     }
@@ -81,29 +85,30 @@ pub fn groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
 /// none.
 #[must_use]
 pub fn broken_links(view: &ClusterView) -> String {
-    list(&Evidence::of(view).broken(None))
+    describe_problems(&Evidence::of(view).broken_links(None))
 }
 
 impl Evidence<'_> {
     /// Returns a node's measurements of its link to `peer`, and the current time on that node's
     /// clock.
-    fn probed<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
+    fn link_measurements<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
         let probed = node.surroundings.links.iter().find(|link| link.peer == peer)?;
-        self.reports(node).then(|| (probed, node.reported_us.saturating_add(self.behind_cluster_us(node))))
+        self.is_reporting(node).then(|| (probed, node.reported_us.saturating_add(self.report_lag_cluster_us(node))))
     }
 
-    /// Whether a node is alive, according to its own report or to a peer other than `but`.
-    fn is_there(&self, node: &NodeView, but: NodeId) -> bool {
-        let hears = |other: &NodeView| {
-            let silent_for_us =
-                self.probed(other, node.id).and_then(|(it, now_us)| Some(now_us - it.heard_at_us?.min(now_us)));
-            other.id != but && silent_for_us.is_some_and(|us| us < SILENT_US)
+    /// Whether a node is alive, according to its own report or to a peer other than `except`.
+    fn is_alive(&self, node: &NodeView, except: NodeId) -> bool {
+        let has_contact = |other: &NodeView| {
+            let silent_for_us = self
+                .link_measurements(other, node.id)
+                .and_then(|(measured, now_us)| Some(now_us - measured.heard_at_us?.min(now_us)));
+            other.id != except && silent_for_us.is_some_and(|us| us < SILENT_US)
         };
-        !self.presence(node).is_gone() && (self.reports(node) || self.view.nodes.iter().any(hears))
+        !self.presence(node).is_gone() && (self.is_reporting(node) || self.view.nodes.iter().any(has_contact))
     }
 
     /// Whether a peer has had recent contact with the node, after the console lost its connection.
-    pub(super) fn is_heard_by_peers(&self, node: &NodeView) -> bool {
+    pub(super) fn has_peer_contact(&self, node: &NodeView) -> bool {
         let lost_us = match node.run_state {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
             _ => u64::MAX,
@@ -112,9 +117,11 @@ impl Evidence<'_> {
             return true;
         }
         self.reporting().filter(|other| other.id != node.id).any(|other| {
-            let probed =
-                self.probed(other, node.id).and_then(|(it, now_us)| Some(now_us.saturating_sub(it.heard_at_us?)));
-            let counted = other.traffic_with(node.id).filter(|traffic| traffic.silent_us <= self.patience_us);
+            let probed = self
+                .link_measurements(other, node.id)
+                .and_then(|(measured, now_us)| Some(now_us.saturating_sub(measured.heard_at_us?)));
+            let counted =
+                other.traffic_with(node.id).filter(|traffic| traffic.silent_us <= self.max_election_timeout_us);
             let counted = counted.and_then(|traffic| Some(traffic.heard_within_us?.saturating_add(age_us(other))));
             probed.is_some_and(|us| us < lost_us.clamp(PROBED_WITHIN_US, SILENT_US))
                 || counted.is_some_and(|us| us < lost_us.min(COUNTED_WITHIN_US))
@@ -125,34 +132,36 @@ impl Evidence<'_> {
     ///
     /// Followers send each other no messages, and a member whose disk hangs sends none at all.
     fn is_blocked(&self, sender: &NodeView, receiver: &NodeView) -> bool {
-        let Some(here) = receiver.traffic_with(sender.id).filter(|here| here.silent_us > self.patience_us) else {
+        let Some(inbound) =
+            receiver.traffic_with(sender.id).filter(|inbound| inbound.silent_us > self.max_election_timeout_us)
+        else {
             return false;
         };
-        if !self.reports(sender) || !self.reports(receiver) || self.slow_disk_us(sender).is_some() {
+        if !self.is_reporting(sender) || !self.is_reporting(receiver) || self.slow_disk_us(sender).is_some() {
             return false;
         }
-        let there = sender.traffic_with(receiver.id);
-        let is_sending = there.is_some_and(|there| there.sending_us > self.patience_us);
+        let outbound = sender.traffic_with(receiver.id);
+        let is_sending = outbound.is_some_and(|outbound| outbound.sending_us > self.max_election_timeout_us);
         // A role implies traffic only if the node had that role long enough before the counters
         // were read.
         let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
         let has_held = |node: &NodeView| {
-            node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.patience_us)
+            node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.max_election_timeout_us)
         };
         let has_held_role = has_held(sender);
         // A candidate may wait a whole election timeout between requests, so allow a margin.
         let campaigns = matches!(sender.role, Some(Role::PreCandidate | Role::Candidate))
             && !receiver.is_learner
-            && here.silent_us > self.patience_us + self.patience_us / 10
-            && (has_held_role || receiver.role == Some(Role::Leader) && has_held(receiver));
+            && inbound.silent_us > self.max_election_timeout_us + self.max_election_timeout_us / 10
+            && (has_held_role || (receiver.role == Some(Role::Leader) && has_held(receiver)));
         // A leader that fails reads and reports no counters may be silent because its disk hangs.
-        let may_hang = there.is_none() && self.fails_reads(sender);
+        let may_hang = outbound.is_none() && self.fails_reads(sender);
         let leads =
             sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
         // Ignore a follower that still names a former leader, because its silence indicates a hung
         // disk.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
-        let answers = follows && has_held_role && there.is_some_and(|it| it.silent_us == 0);
+        let answers = follows && has_held_role && outbound.is_some_and(|measured| measured.silent_us == 0);
         is_sending || campaigns || leads || answers
     }
 
@@ -162,7 +171,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the problem for a link that has an injected fault.
-    pub(super) fn fault_hold(&self, from: NodeId, to: NodeId) -> Option<Hold> {
+    pub(super) fn link_fault_problem(&self, from: NodeId, to: NodeId) -> Option<Hold> {
         Some(Hold::Link { from, to, rule: self.view.rules_on(from, to).next()? })
     }
 
@@ -177,7 +186,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the problem for a link that is blocked without an injected fault.
-    pub(super) fn broken_hold(&self, from: NodeId, to: NodeId) -> Hold {
+    pub(super) fn broken_link_problem(&self, from: NodeId, to: NodeId) -> Hold {
         let is_polled = self.view.node(to).is_some_and(|node| node.vitals.polling.is_some());
         if is_polled { Hold::Blocked { from, to } } else { Hold::Broken { from, to } }
     }
@@ -186,17 +195,17 @@ impl Evidence<'_> {
         let Some((sender, receiver)) = self.view.node(from).zip(self.view.node(to)) else {
             return Reachability::Unknown;
         };
-        if let Some(traffic) = receiver.traffic_with(from).filter(|_| self.reports(receiver)) {
+        if let Some(traffic) = receiver.traffic_with(from).filter(|_| self.is_reporting(receiver)) {
             return match traffic.heard_within_us {
                 _ if self.is_blocked(sender, receiver) => Reachability::Closed { for_us: traffic.silent_us },
                 Some(_) if traffic.silent_us == 0 => Reachability::Open { lost: ProbeLoss::default() },
                 Some(_) | None => Reachability::Unknown,
             };
         }
-        if !self.is_there(sender, to) || self.presence(receiver).is_gone() {
+        if !self.is_alive(sender, to) || self.presence(receiver).is_gone() {
             return Reachability::Unknown;
         }
-        if let Some((probed, now_us)) = self.probed(receiver, from) {
+        if let Some((probed, now_us)) = self.link_measurements(receiver, from) {
             let for_us = now_us.saturating_sub(probed.heard_at_us.unwrap_or(probed.due_since_us));
             return match probed.heard_at_us {
                 _ if for_us >= SILENT_US => Reachability::Closed { for_us },
@@ -206,7 +215,7 @@ impl Evidence<'_> {
         }
         // Without the receiver's report, use the loss statistics that the receiver sent to the
         // sender.
-        match self.probed(sender, to) {
+        match self.link_measurements(sender, to) {
             Some((LinkMeasurements { heard_at_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
                 if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
             {
@@ -219,30 +228,32 @@ impl Evidence<'_> {
     /// Whether a link drops all messages although no fault is injected.
     pub(super) fn is_broken(&self, from: NodeId, to: NodeId) -> bool {
         let Some((sender, receiver)) = self.view.node(from).zip(self.view.node(to)) else { return false };
-        let Some((here, now_us)) = self.probed(receiver, from) else { return self.is_blocked(sender, receiver) };
+        let Some((inbound, now_us)) = self.link_measurements(receiver, from) else {
+            return self.is_blocked(sender, receiver);
+        };
         // Return early for a healthy link, because this function is called often.
-        if now_us.saturating_sub(here.due_since_us.max(here.heard_at_us.unwrap_or(0))) < SILENT_US {
+        if now_us.saturating_sub(inbound.due_since_us.max(inbound.heard_at_us.unwrap_or(0))) < SILENT_US {
             return false;
         }
         // A sender that has just started has sent too few probes to show that the link is broken.
-        let has_sent = match self.probed(sender, to) {
-            Some((there, now_us)) => now_us.saturating_sub(there.due_since_us) >= SILENT_US,
+        let has_sent = match self.link_measurements(sender, to) {
+            Some((outbound, now_us)) => now_us.saturating_sub(outbound.due_since_us) >= SILENT_US,
             // The sender has restarted and sent no probe yet. A remote sender qualifies only
             // shortly after its start, because it also lacks probes when it cannot connect.
-            None if self.reports(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
+            None if self.is_reporting(sender) && (sender.reach.is_none() || sender.reported_us < SILENT_US) => false,
             None => self.view.nodes.iter().any(|node| {
-                let of_sender = self.probed(node, from).filter(|_| node.id != to);
-                of_sender.is_some_and(|(it, _)| it.lost_from.total >= SHOWN)
+                let of_sender = self.link_measurements(node, from).filter(|_| node.id != to);
+                of_sender.is_some_and(|(measured, _)| measured.lost_from.total >= PROBES_MIN)
             }),
         };
         has_sent
-            && self.is_there(sender, to)
+            && self.is_alive(sender, to)
             && !self.presence(receiver).is_gone()
             && self.view.rules_on(from, to).next().is_none()
     }
 
     /// Returns the broken links of one node or of all nodes, each attributed to its receiver.
-    pub(super) fn broken(&self, node: Option<NodeId>) -> Vec<(NodeId, Hold)> {
+    pub(super) fn broken_links(&self, node: Option<NodeId>) -> Vec<(NodeId, Hold)> {
         let ids = || self.view.nodes.iter().map(|node| node.id);
         let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
         let concerned = |from, to| from != to && node.is_none_or(|node| node == from || node == to);
@@ -250,7 +261,7 @@ impl Evidence<'_> {
         // Skip the links of a node whose silence is already explained by an alarm.
         let is_explained = |node| self.exclusion(node).is_some() || self.disabling_cause(node).is_some();
         let unexplained = broken.filter(|(from, to)| !is_explained(*from) && !is_explained(*to));
-        unexplained.map(|(from, to)| (to, self.broken_hold(from, to))).collect()
+        unexplained.map(|(from, to)| (to, self.broken_link_problem(from, to))).collect()
     }
 
     /// Whether two nodes can communicate, according to faults and probes. A node is connected to
@@ -260,19 +271,19 @@ impl Evidence<'_> {
     }
 
     /// Diagnoses one link. Returns `None` if either node is unknown.
-    pub(super) fn why_link(&self, from: NodeId, to: NodeId) -> Option<Reason> {
+    pub(super) fn explain_link(&self, from: NodeId, to: NodeId) -> Option<Reason> {
         let (sender, receiver) = self.view.node(from).zip(self.view.node(to))?;
-        let gone = [sender, receiver].into_iter().find_map(|node| Some((node.id, self.hold_of_presence(node)?)));
-        let hold = match () {
+        let gone = [sender, receiver].into_iter().find_map(|node| Some((node.id, self.presence_problem(node)?)));
+        let problem = match () {
             () if self.view.is_cut(from, to) => Some((to, Hold::Cut { from, to })),
-            () if let Some(hold) = self.fault_hold(from, to) => Some((to, hold)),
-            () if self.is_broken(from, to) => Some((to, self.broken_hold(from, to))),
+            () if let Some(problem) = self.link_fault_problem(from, to) => Some((to, problem)),
+            () if self.is_broken(from, to) => Some((to, self.broken_link_problem(from, to))),
             () => gone,
         };
         let round_trip_us = link(self.view, from, to).round_trip_us;
         let is_unknown = receiver.vitals.polling.is_some() && self.reachability(from, to) == Reachability::Unknown;
         let open =
             if is_unknown { Reason::LinkUnknown { from, to } } else { Reason::LinkOpen { from, to, round_trip_us } };
-        Some(hold.map_or(open, |hold| Reason::NodeBehind { missing: vec![hold] }))
+        Some(problem.map_or(open, |problem| Reason::NodeBehind { missing: vec![problem] }))
     }
 }

@@ -40,7 +40,7 @@ impl Cell {
 
 /// Returns `leader` if it is running and `node` follows it. A follower is never displayed ahead of
 /// this leader's report.
-fn older_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a NodeView> {
+fn followed_leader<'a>(node: &NodeView, leader: Option<&'a NodeView>) -> Option<&'a NodeView> {
     let follows = |leader: &&NodeView| {
         node.role != Some(Role::Leader) && node.leader == Some(leader.id) && node.term == leader.term
     };
@@ -58,7 +58,7 @@ pub fn cell(node: &NodeView, leader: Option<&NodeView>, index: Index) -> Cell {
     if leaders.is_some_and(|leaders| leaders != term) {
         return Cell::Conflict(term.0);
     }
-    let of_leader = older_leader(node, leader);
+    let of_leader = followed_leader(node, leader);
     if of_leader.and_then(|leader| leader.last).is_some_and(|last| index > last.index) {
         return Cell::Missing;
     }
@@ -90,16 +90,18 @@ pub struct Standout {
 
 /// Returns the index ranges in which a node's terms differ from the leader's.
 fn conflicts(node: &NodeView, leader: &NodeView) -> Vec<(u64, u64)> {
-    let (Some(mine), Some(theirs)) = (node.status(), leader.status()) else { return Vec::new() };
-    let (first, last) = (mine.first_index.max(theirs.first_index).0, mine.last.index.min(theirs.last.index).0);
-    let mut starts: Vec<u64> = mine.terms.iter().chain(&theirs.terms).map(|run| run.first.0).collect();
+    let (Some(node_status), Some(leader_status)) = (node.status(), leader.status()) else { return Vec::new() };
+    let first = node_status.first_index.max(leader_status.first_index).0;
+    let last = node_status.last.index.min(leader_status.last.index).0;
+    let mut starts: Vec<u64> = node_status.terms.iter().chain(&leader_status.terms).map(|run| run.first.0).collect();
     starts.extend([first, last.saturating_add(1)]);
     starts.retain(|start| (first..=last.saturating_add(1)).contains(start));
     starts.sort_unstable();
     starts.dedup();
     let mut found: Vec<(u64, u64)> = Vec::new();
     for pair in starts.windows(2) {
-        let (from, to) = (pair[0], pair[1] - 1);
+        let from = pair[0];
+        let to = pair[1] - 1;
         if node.term_at(Index(from)) == leader.term_at(Index(from)) {
             continue;
         }
@@ -131,7 +133,7 @@ pub fn standouts(view: &ClusterView) -> Vec<Standout> {
         }
         // A stopped node is expected to lack entries, so only running nodes are checked.
         if node.is_running() {
-            let clipped = older_leader(node, leader)
+            let clipped = followed_leader(node, leader)
                 .and_then(|leader| leader.last)
                 .map_or(agreed, |last| last.index.0.min(agreed));
             add(status.commit.0 + 1, clipped, false);
@@ -148,9 +150,9 @@ pub fn standouts(view: &ClusterView) -> Vec<Standout> {
 pub fn shows_values(view: &ClusterView) -> bool {
     let mut ends = view.nodes.iter().filter_map(|node| node.last).map(|last| last.index.0);
     ends.all(|end| end == 0)
-        || view.nodes.iter().any(|node| !node.tail.is_empty())
+        || (view.nodes.iter().any(|node| !node.tail.is_empty())
             && view.load.is_none()
-            && (view.pace.is_slow() || view.clients.applied_per_second < READABLE_PER_SECOND)
+            && (view.pace.is_slow() || view.clients.applied_per_second < READABLE_PER_SECOND))
 }
 
 fn leader_of(view: &ClusterView, term: Term) -> Option<NodeId> {

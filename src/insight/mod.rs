@@ -38,8 +38,7 @@ pub use explain::{Explanation, answer, concerns, explain};
 pub use findings::Findings;
 pub use forecast::forecast;
 pub use forecast_words::{
-    expected, forecast_in_short, forecast_without_times, judged, outcome_in_words, score_words,
-    sentence as forecast_sentence,
+    expected, forecast_in_short, forecast_sentence, forecast_without_times, judged, outcome_in_words, score_words,
 };
 pub use history::History;
 pub use indirect::is_up_by_peers;
@@ -73,16 +72,16 @@ pub fn membership_words(view: &ClusterView) -> String {
 /// Summarizes the leader, the number of nodes that are up and the write status in one line.
 #[must_use]
 pub fn summary(view: &ClusterView) -> String {
-    let seen = evidence::Evidence::of(view);
+    let evidence = evidence::Evidence::of(view);
     let count = match up(view) {
         Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
         Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
-        None if seen.is_known() => {
-            format!("the state of {} is unknown", crate::raft::format_node_ids(&seen.unknown_members()))
+        None if evidence.is_known() => {
+            format!("the state of {} is unknown", crate::raft::format_node_ids(&evidence.unknown_members()))
         }
         None => return sentence(view),
     };
-    let leads = match seen.leader() {
+    let leads = match evidence.leader() {
         Some(leader) if view.running() == 0 => format!("{} led at its last report", leader.id),
         Some(_) | None => who_leads(view),
     };
@@ -101,9 +100,9 @@ pub fn safety_scope(view: &ClusterView) -> String {
 #[must_use]
 pub fn standing(view: &ClusterView) -> String {
     let verdict = verdict(view);
-    let word = if verdict.is_good() { "good" } else { verdict.name() };
-    let reason = explain(view).map_or("", |why| why.reason.name());
-    format!("{}, {} up, {word} {reason}", who_leads(view), or_dash(up(view)))
+    let status = if verdict.is_good() { "good" } else { verdict.name() };
+    let reason = explain(view).map_or("", |explanation| explanation.reason.name());
+    format!("{}, {} up, {status} {reason}", who_leads(view), or_dash(up(view)))
 }
 
 /// Whether the cluster is healthy, has no client activity and runs in real time.
@@ -129,7 +128,7 @@ pub fn is_quiet(view: &ClusterView) -> bool {
 pub fn sentence(view: &ClusterView) -> String {
     let verdict = verdict(view);
     match explain(view) {
-        Some(why) => format!("writes {verdict}: {}", why.sentence()),
+        Some(explanation) => format!("writes {verdict}: {}", explanation.sentence()),
         None => format!("writes {verdict}"),
     }
 }

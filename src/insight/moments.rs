@@ -5,28 +5,28 @@
 
 use std::sync::Arc;
 
-use super::history::{History, push};
+use super::history::{History, push_bounded};
 use super::verdict::{Verdict, as_running, verdict};
 use crate::model::{ClusterView, Latency, PastFault, PastMoment, RunState};
 
 /// The cluster time covered by one timeline sample.
-const MOMENT_US: u64 = 1_000_000;
+const SAMPLE_INTERVAL_US: u64 = 1_000_000;
 
 /// The maximum number of timeline samples kept, which covers one hour.
-const MOMENTS_MAX: usize = 3_600;
+const SAMPLES_MAX: usize = 3_600;
 
 /// The maximum number of past faults kept.
 const FAULTS_MAX: usize = 128;
 
 impl History {
-    pub(super) fn see_moment(&mut self, view: &ClusterView) {
-        let now = moment(&as_running(view));
+    pub(super) fn record_sample(&mut self, view: &ClusterView) {
+        let now = sample(&as_running(view));
         let past = Arc::make_mut(&mut self.past);
         past.now = match past.now.take() {
-            Some(open) if now.at_us / MOMENT_US <= open.at_us / MOMENT_US => Some(open.joined(&now)),
+            Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.joined(&now)),
             Some(over) => {
                 let moments = Arc::make_mut(&mut past.moments);
-                if moments.len() == MOMENTS_MAX {
+                if moments.len() == SAMPLES_MAX {
                     moments.pop_front();
                 }
                 moments.push_back(over);
@@ -37,7 +37,7 @@ impl History {
     }
 
     /// Records when each injected fault and each node outage begins and ends.
-    pub(super) fn see_faults(&mut self, view: &ClusterView) {
+    pub(super) fn record_faults(&mut self, view: &ClusterView) {
         let texts = view.faults.iter().map(|fault| fault.text.clone());
         let gone = view.nodes.iter().filter_map(|node| match node.run_state {
             RunState::Crashed { .. }
@@ -58,12 +58,12 @@ impl History {
             fault.ended_us = Some(view.now_us);
         }
         for text in now.into_iter().filter(|text| !open.contains(text)) {
-            push(faults, PastFault { text, began_us: view.now_us, ended_us: None }, FAULTS_MAX);
+            push_bounded(faults, PastFault { text, began_us: view.now_us, ended_us: None }, FAULTS_MAX);
         }
     }
 }
 
-fn moment(view: &ClusterView) -> PastMoment {
+fn sample(view: &ClusterView) -> PastMoment {
     let leader = view.leader();
     let verdict = verdict(view);
     let (per_second, latency) = match verdict {
@@ -86,7 +86,7 @@ fn moment(view: &ClusterView) -> PastMoment {
 }
 
 /// The cluster time covered by the recent write statistics.
-const LATELY_US: u64 = 60_000_000;
+const RECENT_WINDOW_US: u64 = 60_000_000;
 
 /// Recent write statistics across all clients.
 #[derive(Clone, Debug, PartialEq)]
@@ -102,16 +102,16 @@ pub struct Lately {
 /// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
 #[must_use]
 pub fn lately(view: &ClusterView) -> Option<Lately> {
-    let from_us = view.now_us.saturating_sub(LATELY_US);
-    let moments = view.past.moments.iter().rev().take_while(|moment| moment.at_us >= from_us);
+    let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
+    let moments = view.past.moments.iter().rev().take_while(|sample| sample.at_us >= from_us);
     let mut moments: Vec<_> = view.past.now.iter().chain(moments).collect();
     moments.reverse();
     // Samples taken during a stall have no rate and count as zero.
-    let rates: Vec<_> = moments.iter().map(|moment| moment.per_second.unwrap_or(0.0)).collect();
+    let rates: Vec<_> = moments.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
     let per_second = rates.iter().sum::<f32>() / rates.len().max(1) as f32;
-    let mut usual: Vec<_> = moments.iter().filter_map(|moment| moment.latency.p50_us).collect();
+    let mut usual: Vec<_> = moments.iter().filter_map(|sample| sample.latency.p50_us).collect();
     usual.sort_unstable();
     let p50_us = usual.get(usual.len() / 2).copied();
-    let p99_us = moments.iter().filter_map(|moment| moment.latency.p99_us).max();
+    let p99_us = moments.iter().filter_map(|sample| sample.latency.p99_us).max();
     (per_second > 0.0).then_some(Lately { per_second, latency: Latency { p50_us, p99_us }, rates })
 }

@@ -24,7 +24,7 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    pub(super) fn say(text: impl AsRef<str>) -> Self {
+    pub(super) fn new(text: impl AsRef<str>) -> Self {
         Self { text: safe(text.as_ref()), command: None }
     }
 }
@@ -41,15 +41,16 @@ pub(super) fn address(node: &NodeView) -> &str {
 }
 
 /// Returns advice for a node that its peers can reach but this console cannot.
-fn reach_from_here(it: &NodeView) -> NextStep {
-    let (node, address) = (it.id, address(it));
-    NextStep::say(match it.reach.as_ref().and_then(|reach| reach.failure) {
+fn console_connection_step(member: &NodeView) -> NextStep {
+    let node = member.id;
+    let address = address(member);
+    NextStep::new(match member.reach.as_ref().and_then(|reach| reach.failure) {
         Some(ConnectFailure::Tls) => format!("check the certificate of {node}, and the CA that this console trusts"),
         Some(ConnectFailure::Denied) => format!("check that {node} accepts the credentials of this console"),
         Some(ConnectFailure::NoAnswer) => {
             format!("read the log of {node}: it may be overloaded, or have reached its limit of open files")
         }
-        _ if it.reach.as_ref().is_none_or(|reach| reach.address.is_empty()) => {
+        _ if member.reach.as_ref().is_none_or(|reach| reach.address.is_empty()) => {
             format!("add the address of {node} to --endpoints")
         }
         _ => format!("check the network from this machine to {address}"),
@@ -66,30 +67,34 @@ impl Evidence<'_> {
     /// Returns advice for a diagnosis, or `None` if nothing is wrong or the problem is transient.
     pub(super) fn next_step(&self, reason: &Reason) -> Option<NextStep> {
         let of_nodes = || {
-            let (symptoms, causes): (Vec<_>, Vec<_>) =
-                reason.missing().iter().partition(|(_, hold)| matches!(hold, Hold::Leaderless | Hold::NotServing));
-            causes.into_iter().chain(symptoms).find_map(|(node, hold)| self.step_for(*node, hold))
+            let (symptoms, causes): (Vec<_>, Vec<_>) = reason
+                .missing()
+                .iter()
+                .partition(|(_, problem)| matches!(problem, Hold::Leaderless | Hold::NotServing));
+            causes.into_iter().chain(symptoms).find_map(|(node, problem)| self.step_for(*node, problem))
         };
         let is_past = matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. });
         match reason {
             _ if is_past => None,
             _ if let Some(step) = self.integrity_step() => Some(step),
             Reason::Refuses { kind: AlarmKind::NoSpace, node, .. } => {
-                let has_room = |it: &NodeView| {
-                    it.vitals
+                let has_space = |member: &NodeView| {
+                    member
+                        .vitals
                         .database
                         .is_some_and(|database| database.quota_bytes.is_some() && !is_nearly_full(&database))
                 };
-                let is_full_learner =
-                    |it: &NodeView| it.is_learner && it.vitals.database.as_ref().is_some_and(is_nearly_full);
+                let is_full_learner = |member: &NodeView| {
+                    member.is_learner && member.vitals.database.as_ref().is_some_and(is_nearly_full)
+                };
                 if self.view.node(*node).is_some_and(is_full_learner)
-                    && self.reporting().all(|it| it.is_learner || has_room(it))
+                    && self.reporting().all(|member| member.is_learner || has_space(member))
                 {
-                    return Some(NextStep::say(format!(
+                    return Some(NextStep::new(format!(
                         "a running learner cannot be defragmented: remove {node}, then run `raft-tui ctl reclaim`"
                     )));
                 }
-                let all_have_room = self.view.nodes.iter().all(|it| self.reports(it) && has_room(it));
+                let all_have_room = self.view.nodes.iter().all(|member| self.is_reporting(member) && has_space(member));
                 let through = self.leader().map_or(*node, |leader| leader.id);
                 self.procedure(if all_have_room { Repair::ClearAlarm } else { Repair::Reclaim }, through)
             }
@@ -97,47 +102,47 @@ impl Evidence<'_> {
             Reason::NobodyCanWin { missing } if self.has_lost_majority(missing) => {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
-            Reason::NoLeader { unheard } if self.is_overdue() && !unheard.is_empty() => Some(NextStep::say(format!(
+            Reason::NoLeader { unheard } if self.is_overdue() && !unheard.is_empty() => Some(NextStep::new(format!(
                 "check on their hosts that {} are running and can reach the other members; this console cannot see that",
                 format_node_ids(unheard)
             ))),
-            Reason::NoLeaderUnexplained => Some(NextStep::say(
+            Reason::NoLeaderUnexplained => Some(NextStep::new(
                 "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
             )),
             Reason::Alone { .. } if let Some(step) = self.endpoint_step() => Some(step),
-            Reason::Alone { .. } => Some(NextStep::say(
+            Reason::Alone { .. } => Some(NextStep::new(
                 "check that the other members are running and can reach this one, and list them in --endpoints",
             )),
             Reason::Apart { faults, .. } if faults.is_empty() => {
-                Some(NextStep::say("check the network and the firewall between the peer ports of the nodes"))
+                Some(NextStep::new("check the network and the firewall between the peer ports of the nodes"))
             }
-            Reason::EndpointsDisagree { .. } => Some(NextStep::say(
+            Reason::EndpointsDisagree { .. } => Some(NextStep::new(
                 "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, \
                  restored or forced into a cluster of its own: decide which cluster has the right data, and stop the \
                  servers of the others. Move their data directories aside, and join them to that cluster",
             )),
-            Reason::ViewLost { .. } => Some(NextStep::say("check the network from this machine to the nodes")),
+            Reason::ViewLost { .. } => Some(NextStep::new("check the network from this machine to the nodes")),
             Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
-                Some(reach_from_here(self.view.node(*node)?))
+                Some(console_connection_step(self.view.node(*node)?))
             }
             Reason::NotMeasured if !self.view.knows_voters() && !super::engine_warnings(self.view).is_empty() => {
-                Some(NextStep::say("add the addresses of the other members to --endpoints"))
+                Some(NextStep::new("add the addresses of the other members to --endpoints"))
             }
-            Reason::NotMeasured => Some(NextStep::say("enable the API calls that return no data; `status` lists them")),
+            Reason::NotMeasured => Some(NextStep::new("enable the API calls that return no data; `status` lists them")),
             Reason::LeadersChange { .. } | Reason::LeadersStepDown { .. } | Reason::SplitVotes { .. } => {
                 of_nodes().or_else(|| self.enable_pre_vote()).or_else(|| {
                     let causes = "look for pauses, slow disks and packet loss on the recent leaders";
-                    Some(NextStep::say(format!("{causes}; if there are none, raise the election timeout")))
+                    Some(NextStep::new(format!("{causes}; if there are none, raise the election timeout")))
                 })
             }
             // An unidentified endpoint may be the missing member, unless that member's address is
             // known.
             Reason::Good { missing, .. } => self
                 .endpoint_step()
-                .filter(|_| !missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. })))
+                .filter(|_| !missing.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. })))
                 .or_else(of_nodes)
-                .or_else(|| self.upkeep_step())
-                .or_else(|| Some(self.reach_again(self.unreached(reason).next()?.0))),
+                .or_else(|| self.maintenance_step())
+                .or_else(|| Some(self.reconnect_step(self.unlisted_unreachable(reason).next()?.0))),
             _ => of_nodes(),
         }
     }
@@ -148,17 +153,22 @@ impl Evidence<'_> {
     }
 
     fn restore_majority(&self, missing: &[(NodeId, Hold)]) -> NextStep {
-        let responds = |hold: &Hold| matches!(hold, Hold::Sealed | Hold::Reported(_));
+        let responds = |problem: &Hold| matches!(problem, Hold::Sealed | Hold::Reported(_));
         // Members that are only waiting for a majority need no repair.
-        let repairable: Vec<_> =
-            missing.iter().filter(|(_, hold)| responds(hold) && *hold != Hold::Reported(Cause::NotReady)).collect();
-        let absent: Vec<_> = missing.iter().filter(|(_, hold)| !responds(hold)).map(|(node, _)| *node).collect();
+        let repairable: Vec<_> = missing
+            .iter()
+            .filter(|(_, problem)| responds(problem) && *problem != Hold::Reported(Cause::NotReady))
+            .collect();
+        let absent: Vec<_> = missing.iter().filter(|(_, problem)| !responds(problem)).map(|(node, _)| *node).collect();
         let first = repairable.first().copied().or_else(|| missing.first().filter(|_| absent.is_empty()));
-        if let Some((node, hold)) = first
-            && let Some(step) = self.step_for(*node, hold)
+        if let Some((node, problem)) = first
+            && let Some(step) = self.step_for(*node, problem)
         {
             let others = format_node_ids(
-                missing.iter().filter(|(other, its)| other != node && its == hold).map(|(other, _)| other),
+                missing
+                    .iter()
+                    .filter(|(other, other_problem)| other != node && other_problem == problem)
+                    .map(|(other, _)| other),
             );
             return if others.is_empty() {
                 step
@@ -167,11 +177,11 @@ impl Evidence<'_> {
             };
         }
         let nodes = format_node_ids(&absent);
-        let times_out = |(_, hold): &(NodeId, Hold)| match hold {
+        let times_out = |(_, problem): &(NodeId, Hold)| match problem {
             Hold::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
-            _ => *hold == Hold::Lost,
+            _ => *problem == Hold::Lost,
         };
-        let first = if missing.iter().any(|(_, hold)| *hold == Hold::Halted) {
+        let first = if missing.iter().any(|(_, problem)| *problem == Hold::Halted) {
             format!("fix the cause of each halt, and start {nodes}")
         } else if missing.iter().any(times_out) {
             format!(
@@ -182,15 +192,16 @@ impl Evidence<'_> {
         };
         // A recovery discards the others' data, so it is not suggested for members that are merely
         // sealed or paused.
-        let is_alive =
-            |voter| missing.iter().all(|(node, hold)| *node != voter || responds(hold) || *hold == Hold::Paused);
+        let is_alive = |voter| {
+            missing.iter().all(|(node, problem)| *node != voter || responds(problem) || *problem == Hold::Paused)
+        };
         match self
             .best_survivor()
             .filter(|_| !self.view.members.is_majority(is_alive))
             .and_then(|survivor| self.procedure(Repair::Recover, survivor))
         {
-            Some(recover) => NextStep::say(format!("{first}. Only if their data is lost: {recover}")),
-            None => NextStep::say(first),
+            Some(recover) => NextStep::new(format!("{first}. Only if their data is lost: {recover}")),
+            None => NextStep::new(first),
         }
     }
 
@@ -199,22 +210,22 @@ impl Evidence<'_> {
         self.procedure(Repair::EnablePreVote, node.id)
     }
 
-    fn reach_again(&self, it: &NodeView) -> NextStep {
-        let is_closed = matches!(it.failure(), None | Some(ConnectFailure::Refused));
-        self.procedure(Repair::Expose, it.id).filter(|_| is_closed).unwrap_or_else(|| reach_from_here(it))
+    fn reconnect_step(&self, node: &NodeView) -> NextStep {
+        let is_closed = matches!(node.failure(), None | Some(ConnectFailure::Refused));
+        self.procedure(Repair::Expose, node.id).filter(|_| is_closed).unwrap_or_else(|| console_connection_step(node))
     }
 
     /// Returns advice for a member that seems to have exited. Removal is suggested only if its
     /// peers have also lost contact.
-    fn bring_back(&self, it: &NodeView, is_missed: bool) -> NextStep {
-        let node = it.id;
+    fn restart_step(&self, member: &NodeView, is_missed: bool) -> NextStep {
+        let node = member.id;
         let start = self.procedure(Repair::Start, node).map_or_else(|| format!("start {node}"), |step| step.text);
-        let start = match it.failure() {
+        let start = match member.failure() {
             None => format!("if {node} is running, check the network between it and the others. Otherwise {start}"),
             Some(_) => start,
         };
-        let removal = |repair| self.procedure(repair, node).filter(|_| is_missed && self.witness().is_some());
-        NextStep::say(match (removal(Repair::Retire), removal(Repair::Replace).and_then(|step| step.command)) {
+        let removal = |repair| self.procedure(repair, node).filter(|_| is_missed && self.commit_source().is_some());
+        NextStep::new(match (removal(Repair::Retire), removal(Repair::Replace).and_then(|step| step.command)) {
             (Some(retire), _) => format!("{start}. Only if it will never return, {retire}"),
             (None, Some(command)) => {
                 format!("{start}. Only if its data is lost, replace it with a new member, starting with `{command}`")
@@ -223,7 +234,7 @@ impl Evidence<'_> {
         })
     }
 
-    fn upkeep_step(&self) -> Option<NextStep> {
+    fn maintenance_step(&self) -> Option<NextStep> {
         let expiring = self.view.alarms.iter().find(|alarm| alarm.kind == AlarmKind::CertificateExpiry);
         if let Some(step) = expiring.and_then(|alarm| self.procedure(Repair::Renew, alarm.about)) {
             return Some(step);
@@ -238,35 +249,35 @@ impl Evidence<'_> {
             voters.min_by_key(|node| node.is_leader())
         };
         // Defragmenting a voter that the majority needs would stop writes.
-        let fragmented = with(is_fragmented).filter(|_| self.view.nodes.iter().all(|node| self.reports(node)));
+        let fragmented = with(is_fragmented).filter(|_| self.view.nodes.iter().all(|node| self.is_reporting(node)));
         match fragmented {
             Some(node) => self.procedure(Repair::Defragment, node.id),
             None => self.procedure(Repair::Reclaim, with(is_nearly_full)?.id),
         }
     }
 
-    fn step_for(&self, node: NodeId, hold: &Hold) -> Option<NextStep> {
-        let it = self.view.node(node)?;
-        Some(NextStep::say(match hold {
+    fn step_for(&self, node: NodeId, problem: &Hold) -> Option<NextStep> {
+        let member = self.view.node(node)?;
+        Some(NextStep::new(match problem {
             Hold::Down => format!("start {node}"),
             Hold::NotJoined => {
                 let command = self.procedure(Repair::Replace, node).and_then(|replace| replace.command);
-                return Some(NextStep { command, ..NextStep::say(format!("start {node}, or remove it")) });
+                return Some(NextStep { command, ..NextStep::new(format!("start {node}, or remove it")) });
             }
-            Hold::Sealed if it.is_learner => return self.procedure(Repair::UnsealLearner, node),
+            Hold::Sealed if member.is_learner => return self.procedure(Repair::UnsealLearner, node),
             Hold::Sealed => return self.procedure(Repair::Unseal, node),
             Hold::Paused => format!("resume the process of {node}"),
             Hold::Halted => format!("fix the cause of the halt on the machine of {node}, and start it again"),
             Hold::Unreachable { failure: ConnectFailure::Refused, silent_us } => {
-                return Some(self.bring_back(it, silent_us.is_some() || is_lost_by_peers(it)));
+                return Some(self.restart_step(member, silent_us.is_some() || is_lost_by_peers(member)));
             }
-            Hold::Lost => return Some(self.bring_back(it, true)),
-            Hold::Unknown => return Some(self.reach_again(it)),
-            Hold::Reported(cause) => return Some(self.step_against(*cause, node)),
+            Hold::Lost => return Some(self.restart_step(member, true)),
+            Hold::Unknown => return Some(self.reconnect_step(member)),
+            Hold::Reported(cause) => return Some(self.step_for_cause(*cause, node)),
             Hold::Unreachable { failure: ConnectFailure::NoAnswer, .. } => {
                 format!("the process of {node} may be frozen or overloaded: inspect it on its host, and restart it")
             }
-            Hold::Silent { .. } if it.vitals.polling.is_some() && self.reports(it) => {
+            Hold::Silent { .. } if member.vitals.polling.is_some() && self.is_reporting(member) => {
                 format!("{node} is running: check the network and the firewall between it and the leader")
             }
             Hold::Unreachable { .. } | Hold::Unheard | Hold::Silent { .. } => {
@@ -288,7 +299,7 @@ impl Evidence<'_> {
             Hold::Excluded { .. } => {
                 format!("correct the certificate or the settings of {node}; see its alarm for details")
             }
-            Hold::Disk { .. } | Hold::SlowSync { .. } => return Some(self.relieve_disk(node)),
+            Hold::Disk { .. } | Hold::SlowSync { .. } => return Some(self.slow_disk_step(node)),
             Hold::DiskStuck { .. } => format!("check the disk of {node}, and restart {node} if the disk works"),
             Hold::Restarts { .. } => format!("read the log of {node} to find out why its process keeps exiting"),
             Hold::Late { .. } => format!("check the network of {node} for packet loss, and its machine for overload"),
@@ -311,42 +322,43 @@ impl Evidence<'_> {
 
     /// Returns advice for a slow disk. A leader should transfer leadership, since it delays all
     /// writes.
-    fn relieve_disk(&self, node: NodeId) -> NextStep {
-        let look = format!("find out why the disk of {node} is slow, or use a faster disk");
+    fn slow_disk_step(&self, node: NodeId) -> NextStep {
+        let advice = format!("find out why the disk of {node} is slow, or use a faster disk");
         let moved = self.leader().filter(|leader| leader.id == node).and_then(|leader| {
             let is_fit = |other: &&NodeView| {
-                !other.is_learner && self.is_able(leader, other.id) && self.disk_trouble(other).is_none()
+                !other.is_learner && self.can_acknowledge(leader, other.id) && self.disk_problem(other).is_none()
             };
             self.procedure(Repair::MoveLeader, self.reporting().find(is_fit)?.id)
         });
         moved.map_or_else(
-            || NextStep::say(&look),
-            |moved| NextStep { text: format!("{look}; meanwhile, {}", moved.text), ..moved },
+            || NextStep::new(&advice),
+            |moved| NextStep { text: format!("{advice}; meanwhile, {}", moved.text), ..moved },
         )
     }
 
     /// The nodes that this console cannot reach and that `reason` does not name, with the error.
-    fn unreached<'b>(&'b self, reason: &'b Reason) -> impl Iterator<Item = (&'b NodeView, &'b str)> {
-        let others = self.view.nodes.iter().filter(|it| reason.missing().iter().all(|(node, _)| *node != it.id));
-        others.filter(|it| !is_up_by_peers(self.view, it)).filter_map(|it| match &it.run_state {
-            RunState::Unreachable { why, .. } => Some((it, why.as_str())),
+    fn unlisted_unreachable<'b>(&'b self, reason: &'b Reason) -> impl Iterator<Item = (&'b NodeView, &'b str)> {
+        let others =
+            self.view.nodes.iter().filter(|member| reason.missing().iter().all(|(node, _)| *node != member.id));
+        others.filter(|member| !is_up_by_peers(self.view, member)).filter_map(|member| match &member.run_state {
+            RunState::Unreachable { why: cause, .. } => Some((member, cause.as_str())),
             _ => None,
         })
     }
 
     /// Returns the observations that support a diagnosis, one per line.
-    pub(super) fn evidence(&self, reason: &Reason) -> Vec<String> {
+    pub(super) fn evidence_lines(&self, reason: &Reason) -> Vec<String> {
         let mut lines = Vec::new();
         if matches!(reason, Reason::Interrupted { .. } | Reason::InterruptedEarlier { .. }) {
             return lines;
         }
-        for (node, hold) in reason.missing() {
-            lines.extend(self.view.node(*node).into_iter().flat_map(|it| self.evidence_of(it, hold)));
+        for (node, problem) in reason.missing() {
+            lines.extend(self.view.node(*node).into_iter().flat_map(|member| self.evidence_of(member, problem)));
         }
-        let is_fine = reason.is_good() && reason.missing().is_empty();
+        let is_healthy = reason.is_good() && reason.missing().is_empty();
         // Add alarms, because they reveal causes outside the Raft state, such as a rejected data
         // directory.
-        let is_told = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
+        let is_already_shown = |kind: &AlarmKind| matches!(kind, AlarmKind::Halted { .. }) || kind.stops_writes();
         let is_urgent = |kind: &AlarmKind| {
             matches!(
                 kind,
@@ -361,7 +373,7 @@ impl Evidence<'_> {
             .view
             .distinct_alarms()
             .into_iter()
-            .filter(|alarm| is_urgent(&alarm.kind) || !is_fine && !is_told(&alarm.kind));
+            .filter(|alarm| is_urgent(&alarm.kind) || (!is_healthy && !is_already_shown(&alarm.kind)));
         let is_relevant = |alarm: &&Alarm| match alarm.kind {
             AlarmKind::Reported(cause) if cause.is_secondary() => {
                 reason.missing().iter().any(|(node, _)| *node == alarm.about)
@@ -372,13 +384,15 @@ impl Evidence<'_> {
         let is_unexplained =
             self.is_overdue() && matches!(reason, Reason::NoLeader { .. } | Reason::NoLeaderUnexplained);
         if is_unexplained {
-            lines.extend(
-                self.reporting()
-                    .filter_map(|it| Some(format!("{} is a {} in term {}", it.id, it.role_name()?, it.term?))),
-            );
+            lines.extend(self.reporting().filter_map(|member| {
+                Some(format!("{} is a {} in term {}", member.id, member.role_name()?, member.term?))
+            }));
         }
         if is_unexplained || matches!(reason, Reason::Good { .. }) {
-            lines.extend(self.unreached(reason).map(|(it, why)| format!("this console cannot reach {}: {why}", it.id)));
+            lines.extend(
+                self.unlisted_unreachable(reason)
+                    .map(|(member, message)| format!("this console cannot reach {}: {message}", member.id)),
+            );
         }
         if matches!(reason, Reason::Good { .. }) {
             lines.extend(too_few_voters(self.view).filter(|_| self.view.is_polled()));
@@ -416,23 +430,24 @@ impl Evidence<'_> {
             .collect()
     }
 
-    fn evidence_of(&self, it: &NodeView, hold: &Hold) -> Vec<String> {
-        let node = it.id;
+    fn evidence_of(&self, member: &NodeView, problem: &Hold) -> Vec<String> {
+        let node = member.id;
         let silence = |from: NodeId, to: NodeId| {
             Some(format!("{to} has received nothing from {from} for at least {}", age(self.closed_for_us(from, to)?)))
         };
-        let lines = match (hold, &it.run_state) {
-            (Hold::Halted, RunState::Halted { why }) => [Some(format!("{node} halted: {why}")), None],
-            (Hold::NotJoined | Hold::Unknown | Hold::Lost | Hold::Reported(_), RunState::Unreachable { why, .. }) => {
-                [Some(format!("{node}: {why}")), None]
-            }
-            (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why, .. }) => {
+        let lines = match (problem, &member.run_state) {
+            (Hold::Halted, RunState::Halted { why: reason }) => [Some(format!("{node} halted: {reason}")), None],
+            (
+                Hold::NotJoined | Hold::Unknown | Hold::Lost | Hold::Reported(_),
+                RunState::Unreachable { why: reason, .. },
+            ) => [Some(format!("{node}: {reason}")), None],
+            (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why: reason, .. }) => {
                 let leader = self.leader().zip(*silent_us);
                 let unheard = leader.map(|(leader, us)| {
                     format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
                 });
-                let lost = is_lost_by_peers(it).then(|| format!("the other members have lost contact with {node}"));
-                [Some(format!("{node} at {}: {why}", address(it))), unheard.or(lost)]
+                let lost = is_lost_by_peers(member).then(|| format!("the other members have lost contact with {node}"));
+                [Some(format!("{node} at {}: {reason}", address(member))), unheard.or(lost)]
             }
             (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],
             (Hold::Isolated { leader }, _) => {
@@ -441,10 +456,11 @@ impl Evidence<'_> {
                 return links.filter_map(|(from, to)| silence(from, to)).collect();
             }
             (Hold::DiskStuck { .. }, _) => {
-                let lag =
-                    it.commit.zip(it.applied).filter(|(commit, applied)| commit > applied).map(|(commit, applied)| {
+                let lag = member.commit.zip(member.applied).filter(|(commit, applied)| commit > applied).map(
+                    |(commit, applied)| {
                         format!("{node} knows that entry {commit} is committed, but has stayed at entry {applied}")
-                    });
+                    },
+                );
                 [
                     lag.or_else(|| {
                         Some(format!("{node} responds, but its election timer has stopped, as it does during a sync"))
@@ -453,13 +469,15 @@ impl Evidence<'_> {
                 ]
             }
             (Hold::SlowSync { .. }, _) => {
-                [it.vitals.sync.p99_us.map(|us| format!("the sync p99 of {node} is {}", duration(us))), None]
+                [member.vitals.sync.p99_us.map(|us| format!("the sync p99 of {node} is {}", duration(us))), None]
             }
-            (Hold::NotServing, _) => match &it.vitals.read_probe {
+            (Hold::NotServing, _) => match &member.vitals.read_probe {
                 Some(ReadProbe::Waiting { for_us }) => {
                     [Some(format!("a read through {node} has had no response for {}", age(*for_us))), None]
                 }
-                Some(ReadProbe::Failed { why }) => [Some(format!("a read through {node} failed: {why}")), None],
+                Some(ReadProbe::Failed { why: reason }) => {
+                    [Some(format!("a read through {node} failed: {reason}")), None]
+                }
                 Some(ReadProbe::Ok) | None => [None, None],
             },
             _ => [None, None],

@@ -19,12 +19,12 @@ struct Leadership {
 }
 
 fn interrupted(outage: OutageParts, view: &ClusterView) -> Reason {
-    let why = explain(view).map_or(Reason::NoLeader { unheard: Vec::new() }, |why| why.reason);
-    Reason::Interrupted { outage, why: Box::new(why) }
+    let explanation = explain(view).map_or(Reason::NoLeader { unheard: Vec::new() }, |explanation| explanation.reason);
+    Reason::Interrupted { outage, why: Box::new(explanation) }
 }
 
 impl Evidence<'_> {
-    pub(super) fn why_interrupted(&self) -> Reason {
+    pub(super) fn explain_interrupted(&self) -> Reason {
         let view = self.view;
         if let Some(last) = view.past.interruptions.last() {
             return interrupted(last.outage(view.now_us), &last.seen);
@@ -54,16 +54,17 @@ impl Evidence<'_> {
             };
             by_term.entry(event.term).or_insert(Leadership { leader, term: event.term, ago_us });
         }
-        if let Some(seen) = self.view.past.leaders.first() {
-            let ago_us = self.view.now_us.saturating_sub(seen.since_us);
-            by_term.entry(seen.term).or_insert(Leadership { leader: seen.leader, term: seen.term, ago_us });
+        if let Some(observed) = self.view.past.leaders.first() {
+            let ago_us = self.view.now_us.saturating_sub(observed.since_us);
+            by_term.entry(observed.term).or_insert(Leadership { leader: observed.leader, term: observed.term, ago_us });
         }
         by_term.into_values().collect()
     }
 
     /// Returns the outage between two consecutive leaders, or `None` for a leadership transfer.
     fn outage_between(&self, old: Leadership, new: Leadership) -> Option<Reason> {
-        let (mut began_ago_us, mut cause) = (new.ago_us, None);
+        let mut began_ago_us = new.ago_us;
+        let mut cause = None;
         for (node, event, ago_us) in self.journal().filter(|(_, event, _)| (old.term..=new.term).contains(&event.term))
         {
             let is_old_leader = node == old.leader && ago_us <= old.ago_us;
@@ -75,14 +76,16 @@ impl Evidence<'_> {
                     return None;
                 }
                 EventKind::BecameCandidate if is_transfer(event) && event.term == new.term => return None,
-                EventKind::SteppedDown { why: why @ (StepDownReason::LostQuorum | StepDownReason::DiskStalled) }
+                EventKind::SteppedDown { why: reason @ (StepDownReason::LostQuorum | StepDownReason::DiskStalled) }
                     if is_old_leader && event.term == old.term =>
                 {
-                    cause = Some(why);
-                    if why == StepDownReason::LostQuorum { self.patience_us } else { 0 }
+                    cause = Some(reason);
+                    if reason == StepDownReason::LostQuorum { self.max_election_timeout_us } else { 0 }
                 }
                 EventKind::Started { .. } if is_old_leader => 0,
-                EventKind::BecameCandidate if event.term > old.term && !is_transfer(event) => self.patience_us / 2,
+                EventKind::BecameCandidate if event.term > old.term && !is_transfer(event) => {
+                    self.max_election_timeout_us / 2
+                }
                 _ => continue,
             };
             began_ago_us = began_ago_us.max(ago_us.saturating_add(earlier_us));

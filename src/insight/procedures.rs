@@ -28,8 +28,8 @@ fn argument(value: &str) -> Option<String> {
 
 impl Evidence<'_> {
     pub(super) fn procedure(&self, repair: Repair, node: NodeId) -> Option<NextStep> {
-        let it = self.view.node(node)?;
-        let (id, name) = match &it.label {
+        let member = self.view.node(node)?;
+        let (id, name) = match &member.label {
             Some(label) => label.verbatim.clone().unwrap_or_else(|| (label.native_id.clone(), label.name.clone())),
             None => (node.to_string(), node.to_string()),
         };
@@ -40,7 +40,7 @@ impl Evidence<'_> {
             ("{name}", Some(name)),
             ("{node}", Some(node.to_string())),
             ("{new}", Some(self.view.members.next_id().to_string())),
-            ("{address}", Some(address(it).to_owned())),
+            ("{address}", Some(address(member).to_owned())),
         ];
         self.fill_procedure(repair, values.into())
     }
@@ -57,7 +57,7 @@ impl Evidence<'_> {
     fn fill_procedure(&self, repair: Repair, mut values: Vec<(&str, Option<String>)>) -> Option<NextStep> {
         let procedure = self.view.engine.procedure(repair)?;
         // A follower forwards the request if this console cannot reach the leader.
-        values.push(("{leader_address}", self.witness().map(|leader| address(leader).to_owned())));
+        values.push(("{leader_address}", self.commit_source().map(|leader| address(leader).to_owned())));
         let text = fill(&procedure.steps, &values)?;
         let arguments: Vec<_> =
             values.iter().map(|(placeholder, value)| (*placeholder, value.as_deref().and_then(argument))).collect();
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_receives_a_name_unchanged() {
+    fn quoted_name_survives_shell() {
         for name in ["v3;id", "a b,c/d>e", "$(id)", "it's", "{id}", r"a\b"] {
             let output = std::process::Command::new("sh").arg("-c").args(command(name)).output().unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout), name);
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_cannot_be_shown_exactly_gets_no_command() {
+    fn unsafe_name_yields_no_command() {
         assert_eq!(["", "-force", "a\nb", "\x1b[0m", "a`id`"].map(command), [const { None }; 5]);
     }
 }

@@ -4,7 +4,7 @@
 //! Kept true: `None` where the reason is the same as that of the writes.
 //! Not here: the record of the past itself (`history.rs`).
 
-use super::entries::applies;
+use super::entries::apply_lag;
 use super::evidence::{Evidence, spare};
 use super::reason::{Hold, Reason};
 use super::verdict::verdict;
@@ -16,9 +16,9 @@ impl Evidence<'_> {
     pub(super) fn two_leaders(&self) -> Option<Reason> {
         let leader = self.leader()?;
         let stale = |node: &NodeView| {
-            let is_stale = node.id != leader.id && node.role == Some(Role::Leader) && self.reports(node);
+            let is_stale = node.id != leader.id && node.role == Some(Role::Leader) && self.is_reporting(node);
             let since_us = node.vitals.since_leader_us.unwrap_or(0);
-            is_stale.then_some((node.id, node.term?, self.patience_us.saturating_sub(since_us)))
+            is_stale.then_some((node.id, node.term?, self.max_election_timeout_us.saturating_sub(since_us)))
         };
         let stale: Vec<_> = self.view.nodes.iter().filter_map(stale).collect();
         let term = leader.term?;
@@ -26,17 +26,19 @@ impl Evidence<'_> {
     }
 
     /// Diagnoses reads. Returns `None` if the diagnosis for writes applies instead.
-    pub(super) fn why_reads_wait(&self) -> Option<Reason> {
+    pub(super) fn explain_reads_wait(&self) -> Option<Reason> {
         let leader = self.leader()?;
-        if !self.could_commit() || self.since_leader_us().is_some_and(|since_us| since_us > self.patience_us) {
+        if !self.could_commit()
+            || self.since_leader_us().is_some_and(|since_us| since_us > self.max_election_timeout_us)
+        {
             return None;
         }
         let term = leader.term?;
         if leader.term_at(leader.commit?).is_some_and(|committed| committed < term) {
             return Some(Reason::ReadsNeedCommit { leader: leader.id, term });
         }
-        let hold = |node: &NodeView| self.fails_reads(node).then_some(Hold::NotServing).or_else(|| applies(node));
-        let missing: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, hold(node)?))).collect();
+        let problem = |node: &NodeView| self.fails_reads(node).then_some(Hold::NotServing).or_else(|| apply_lag(node));
+        let missing: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, problem(node)?))).collect();
         if !missing.is_empty() {
             return Some(Reason::NodeBehind { missing });
         }
@@ -48,16 +50,17 @@ impl Evidence<'_> {
     }
 
     /// Explains why the leader refuses or delays commands. Returns `None` without a working leader.
-    pub(super) fn why_refused(&self) -> Option<Reason> {
+    pub(super) fn explain_refused(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| self.could_commit())?;
-        let (recent, status) = (&leader.own.as_ref()?.metrics.recent, leader.status()?);
+        let recent = &leader.own.as_ref()?.metrics.recent;
+        let status = leader.status()?;
         if let Some(to) = recent.transfer {
             return Some(Reason::HandsOver { leader: leader.id, to });
         }
         if recent.is_busy {
-            let holds = |voter: &NodeId| Some((*voter, self.hold(leader, *voter, None)?));
-            let mut missing: Vec<_> = self.view.members.voters().iter().filter_map(holds).collect();
-            missing.extend(applies(leader).map(|hold| (leader.id, hold)));
+            let problem_of = |voter: &NodeId| Some((*voter, self.replication_problem(leader, *voter, None)?));
+            let mut missing: Vec<_> = self.view.members.voters().iter().filter_map(problem_of).collect();
+            missing.extend(apply_lag(leader).map(|problem| (leader.id, problem)));
             return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, missing });
         }
         let members = &status.configuration;
@@ -69,10 +72,10 @@ impl Evidence<'_> {
 
     /// Reports which node failures would stop writes. Returns `None` if writes are already
     /// unhealthy.
-    pub(super) fn what_may_fail(&self) -> Option<Reason> {
+    pub(super) fn explain_fault_tolerance(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| verdict(self.view).is_good() && self.view.knows_voters())?;
         let spare = spare(self.view);
-        let is_critical = |node: &NodeId| self.is_able(leader, *node) && !self.survives(leader, &[*node]);
+        let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };
         Some(Reason::MayFail { spare, critical })

@@ -611,7 +611,7 @@ impl Reason {
             | Self::VotesLate { missing }
             | Self::VotesWait { missing }
             | Self::NodeBehind { missing } => missing,
-            Self::Interrupted { why, .. } => why.missing(),
+            Self::Interrupted { why: reason, .. } => reason.missing(),
             _ => &[],
         }
     }

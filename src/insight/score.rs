@@ -16,122 +16,130 @@ use crate::model::{
 use crate::raft::{EventKind, NodeId, Term};
 
 /// The maximum number of past forecasts kept.
-const KEPT_MAX: usize = 32;
+const FORECASTS_MAX: usize = 32;
 
 /// The number of election timeouts to wait before concluding that a leader stayed or writes
 /// stopped.
-const SHOWS_AFTER: u64 = 4;
+const SETTLE_TIMEOUTS: u64 = 4;
 
 /// Compares a forecast with the observed outcome.
 #[must_use]
-pub fn judge(forecast: &Forecast, seen: ObservedOutcome) -> Judgement {
-    let is_foreseen = seen.leader.is_none_or(|(leader, _)| forecast.can_lead.contains(&leader));
-    let stayed = seen.leader.is_some() && seen.leader == forecast.leader;
+pub fn judge(forecast: &Forecast, observed: ObservedOutcome) -> Judgement {
+    let is_predicted = observed.leader.is_none_or(|(leader, _)| forecast.can_lead.contains(&leader));
+    let stayed = observed.leader.is_some() && observed.leader == forecast.leader;
     let (leader, writes) = match forecast.writes {
-        ExpectedWrites::GoOn => (stayed, seen.commits),
-        ExpectedWrites::Wait { .. } => (is_foreseen, seen.commits && !stayed),
-        ExpectedWrites::Stop => (true, !seen.commits),
-        ExpectedWrites::Unsure => (is_foreseen || !seen.commits, true),
+        ExpectedWrites::GoOn => (stayed, observed.commits),
+        ExpectedWrites::Wait { .. } => (is_predicted, observed.commits && !stayed),
+        ExpectedWrites::Stop => (true, !observed.commits),
+        ExpectedWrites::Unsure => (is_predicted || !observed.commits, true),
     };
-    let wrong = [(leader, ForecastClaim::Leader), (writes, ForecastClaim::Writes)];
-    let claims: Vec<_> = wrong.into_iter().filter(|(holds, _)| !holds).map(|(_, claim)| claim).collect();
+    let checks = [(leader, ForecastClaim::Leader), (writes, ForecastClaim::Writes)];
+    let claims: Vec<_> = checks.into_iter().filter(|(holds, _)| !holds).map(|(_, claim)| claim).collect();
     match forecast.writes {
-        _ if !claims.is_empty() => Judgement::Wrong { seen, claims },
+        _ if !claims.is_empty() => Judgement::Wrong { seen: observed, claims },
         ExpectedWrites::Unsure => Judgement::Undecided(Undecided::Unsure),
         ExpectedWrites::Wait { least_us, most_us } => {
-            Judgement::Right { seen, in_time: Some((least_us..=most_us).contains(&seen.waited_us)) }
+            Judgement::Right { seen: observed, in_time: Some((least_us..=most_us).contains(&observed.waited_us)) }
         }
-        ExpectedWrites::GoOn | ExpectedWrites::Stop => Judgement::Right { seen, in_time: None },
+        ExpectedWrites::GoOn | ExpectedWrites::Stop => Judgement::Right { seen: observed, in_time: None },
     }
 }
 
 /// A forecast whose outcome is not yet known.
 #[derive(Debug)]
-struct Watched {
+struct PendingForecast {
     operation: OperationId,
     forecast: Forecast,
     began_us: u64,
     /// The expected cluster state after the operation.
-    left: ClusterView,
+    projected: ClusterView,
     /// The term and time of the first commit in a newer term.
     committed: Option<(Term, u64)>,
     /// The time of the most recent commit in any term.
-    latest_us: u64,
+    last_commit_us: u64,
 }
 
 /// Tracks a session's forecasts and their accuracy.
 #[derive(Debug, Default)]
 pub struct Scorekeeper {
     forecast_log: Arc<ForecastLog>,
-    open: Option<Watched>,
-    made: u64,
+    pending: Option<PendingForecast>,
+    forecast_count: u64,
 }
 
 /// Whether the running nodes, voters and cut links match the projection. A mismatch means that
 /// something else has changed the cluster.
-fn is_as_left(now: &ClusterView, left: &ClusterView) -> bool {
-    let runs = |node: NodeId| left.node(node).is_none_or(|node| !Evidence::of(left).presence(node).is_gone());
-    let is_as_left = |node: &NodeView| match Evidence::of(now).presence(node) {
+fn matches_projection(now: &ClusterView, projected: &ClusterView) -> bool {
+    let runs = |node: NodeId| projected.node(node).is_none_or(|node| !Evidence::of(projected).presence(node).is_gone());
+    let matches_projection = |node: &NodeView| match Evidence::of(now).presence(node) {
         Presence::Up => runs(node.id),
         presence => !runs(node.id) || !presence.is_gone(),
     };
     let ids = || now.nodes.iter().map(|node| node.id).filter(|node| runs(*node));
-    now.members.voters() == left.members.voters()
-        && now.nodes.iter().all(is_as_left)
-        && ids().all(|from| ids().all(|to| now.is_cut(from, to) == left.is_cut(from, to)))
+    now.members.voters() == projected.members.voters()
+        && now.nodes.iter().all(matches_projection)
+        && ids().all(|from| ids().all(|to| now.is_cut(from, to) == projected.is_cut(from, to)))
 }
 
 impl Scorekeeper {
     /// Creates and records the forecast for an operation that is starting.
     pub fn begins(&mut self, id: OperationId, view: &ClusterView, operation: &Operation) -> Option<PastForecast> {
         let forecast = forecast(view, operation)?;
-        let then = project(view, &forecast.operation)?;
-        if self.open.is_some() {
+        let projected = project(view, &forecast.operation)?;
+        if self.pending.is_some() {
             self.close(Judgement::Undecided(Undecided::Disturbed));
         }
-        self.made += 1;
+        self.forecast_count += 1;
         let log = Arc::make_mut(&mut self.forecast_log);
-        if log.forecasts.len() == KEPT_MAX {
+        if log.forecasts.len() == FORECASTS_MAX {
             log.forecasts.remove(0);
         }
-        let (at_us, judged) = (view.now_us, None);
-        let past = PastForecast { number: self.made, at_us, forecast: forecast.clone(), judged };
+        let at_us = view.now_us;
+        let past = PastForecast { number: self.forecast_count, at_us, forecast: forecast.clone(), judged: None };
         log.forecasts.push(past.clone());
-        self.open =
-            Some(Watched { operation: id, forecast, began_us: at_us, left: then, committed: None, latest_us: at_us });
+        self.pending = Some(PendingForecast {
+            operation: id,
+            forecast,
+            began_us: at_us,
+            projected,
+            committed: None,
+            last_commit_us: at_us,
+        });
         Some(past)
     }
 
     /// Discards the forecast for an operation that was refused.
     pub fn refused(&mut self, id: OperationId) {
-        if self.open.take_if(|open| open.operation == id).is_some() {
+        if self.pending.take_if(|pending| pending.operation == id).is_some() {
             Arc::make_mut(&mut self.forecast_log).forecasts.pop();
         }
     }
 
     /// Records commit times for the pending forecast.
     pub fn event(&mut self, event: &ClusterEvent) {
-        let (Some(open), ClusterEventKind::Node { event: what, .. }) = (&mut self.open, &event.what) else { return };
-        if matches!(what.kind, EventKind::Committed { .. }) {
-            open.latest_us = open.latest_us.max(event.at_us);
+        let (Some(pending), ClusterEventKind::Node { event: raft_event, .. }) = (&mut self.pending, &event.what) else {
+            return;
+        };
+        if matches!(raft_event.kind, EventKind::Committed { .. }) {
+            pending.last_commit_us = pending.last_commit_us.max(event.at_us);
         }
-        let is_later = open.forecast.leader.is_none_or(|(_, term)| what.term > term);
-        if matches!(what.kind, EventKind::Committed { .. }) && is_later && event.at_us >= open.began_us {
-            open.committed.get_or_insert((what.term, event.at_us));
+        let is_later = pending.forecast.leader.is_none_or(|(_, term)| raft_event.term > term);
+        if matches!(raft_event.kind, EventKind::Committed { .. }) && is_later && event.at_us >= pending.began_us {
+            pending.committed.get_or_insert((raft_event.term, event.at_us));
         }
     }
 
     /// Attaches the forecast log to a view. Returns the pending forecast if the view decides its
     /// outcome.
     pub fn see(&mut self, view: &mut ClusterView) -> Option<PastForecast> {
-        let judgement = self.open.as_ref().and_then(|open| open.look(view));
+        let judgement = self.pending.as_ref().and_then(|pending| pending.evaluate(view));
         let decided = judgement.and_then(|judgement| self.close(judgement));
         view.forecast_log = Arc::clone(&self.forecast_log);
         decided
     }
 
     fn close(&mut self, judgement: Judgement) -> Option<PastForecast> {
-        self.open = None;
+        self.pending = None;
         let log = Arc::make_mut(&mut self.forecast_log);
         let score = &mut log.score;
         match &judgement {
@@ -149,18 +157,18 @@ impl Scorekeeper {
     }
 }
 
-impl Watched {
+impl PendingForecast {
     /// Evaluates the forecast against a view. Returns `None` if it is too early to decide.
-    fn look(&self, view: &ClusterView) -> Option<Judgement> {
-        let seen = Evidence::of(view);
+    fn evaluate(&self, view: &ClusterView) -> Option<Judgement> {
+        let evidence = Evidence::of(view);
         let passed_us = view.now_us.saturating_sub(self.began_us);
-        let leader = seen.leader().filter(|leader| seen.is_followed_by_majority(leader));
+        let leader = evidence.leader().filter(|leader| evidence.is_followed_by_majority(leader));
         let leader = leader.and_then(|leader| Some((leader.id, leader.term?)));
         // Ignore earlier commits if writes are blocked now.
         let waits = matches!(verdict(view), Verdict::Stalled { .. } | Verdict::Slow { .. })
-            && view.now_us.saturating_sub(self.latest_us) > seen.patience_us;
+            && view.now_us.saturating_sub(self.last_commit_us) > evidence.max_election_timeout_us;
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
-        let shown_us = SHOWS_AFTER * seen.patience_us;
+        let shown_us = SETTLE_TIMEOUTS * evidence.max_election_timeout_us;
         let is_over = match self.forecast.writes {
             ExpectedWrites::Wait { most_us, .. } => {
                 // The view may be older than the commit event, so wait until both show the new
@@ -181,7 +189,7 @@ impl Watched {
         if self.forecast.writes == ExpectedWrites::Stop && is_idle {
             return Some(Judgement::Undecided(Undecided::Unseen));
         }
-        if !is_as_left(view, &self.left) {
+        if !matches_projection(view, &self.projected) {
             return Some(Judgement::Undecided(Undecided::Disturbed));
         }
         let waited_us = self.committed.map_or(passed_us, |(_, at_us)| at_us - self.began_us);

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use super::evidence::{Evidence, Presence};
-use super::verdict::{ENTRY_WAITS, Verdict, verdict};
+use super::verdict::{COMMIT_STALL_TIMEOUTS, Verdict, verdict};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
 
 /// The time within which the peers of a member report that they have lost it.
-const PEER_REPORT: Duration = Duration::from_secs(15);
+const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The time within which a member that is behind either advances or is reported as stuck.
-const PROGRESS: Duration = Duration::from_secs(7);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Returns how long to wait for a reliable member count. This never waits for an election to end.
 #[must_use]
@@ -22,39 +22,39 @@ pub fn time_to_count_members(view: &ClusterView) -> Duration {
 /// The longest time to watch before giving a diagnosis; zero if waiting would add nothing.
 #[must_use]
 pub fn time_to_diagnose(view: &ClusterView) -> Duration {
-    let seen = Evidence::of(view);
-    let elections = |count: u64| Duration::from_micros(seen.patience_us.saturating_mul(count));
+    let evidence = Evidence::of(view);
+    let elections = |count: u64| Duration::from_micros(evidence.max_election_timeout_us.saturating_mul(count));
     let awaits_peers = |node: &NodeView| {
         matches!(node.indirect().peers, Some(PeerContact::Within(_) | PeerContact::Pending))
             && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
-            && seen.presence(node) == Presence::Unheard
+            && evidence.presence(node) == Presence::Unheard
     };
     let may_be_stuck = |node: &NodeView| {
         node.commit.is_some()
-            && node.commit < seen.leader().and_then(|leader| leader.commit)
+            && node.commit < evidence.leader().and_then(|leader| leader.commit)
             && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0)
-            && seen.troubled().iter().all(|(troubled, _)| *troubled != node.id)
+            && evidence.all_problems().iter().all(|(troubled, _)| *troubled != node.id)
     };
     let has_just_lost_leader = |node: &NodeView| {
         node.leader.is_none()
             && node.vitals.since_leader_us.is_some()
-            && seen.presence(node) == Presence::Up
-            && !seen.is_leaderless(node)
+            && evidence.presence(node) == Presence::Up
+            && !evidence.is_leaderless(node)
     };
     // Followers keep naming a dead leader until their timers run out.
     let leader = view.unreachable_leader().and_then(|(id, _)| view.node(id));
     let may_have_died =
-        leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !seen.is_heard_by_peers(leader));
+        leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));
     let is_sealed_member_counted = super::up(view) == Some(view.nodes.len())
         && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
     match verdict(view) {
-        _ if !view.is_polled() || !seen.is_known() => Duration::ZERO,
+        _ if !view.is_polled() || !evidence.is_known() => Duration::ZERO,
         Verdict::Stalled { .. } => Duration::ZERO,
-        Verdict::Unknown { .. } if seen.witness().is_none() => elections(2),
-        Verdict::Slow { .. } => elections(ENTRY_WAITS + 1),
-        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => PEER_REPORT,
-        _ if seen.reporting().any(may_be_stuck) => PROGRESS,
-        _ if may_have_died || seen.leads_without_majority() || seen.reporting().any(has_just_lost_leader) => {
+        Verdict::Unknown { .. } if evidence.commit_source().is_none() => elections(2),
+        Verdict::Slow { .. } => elections(COMMIT_STALL_TIMEOUTS + 1),
+        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => PEER_REPORT_TIMEOUT,
+        _ if evidence.reporting().any(may_be_stuck) => PROGRESS_TIMEOUT,
+        _ if may_have_died || evidence.leads_without_majority() || evidence.reporting().any(has_just_lost_leader) => {
             elections(3) / 2
         }
         _ => Duration::ZERO,

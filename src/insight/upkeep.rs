@@ -49,8 +49,8 @@ pub struct Upkeep {
 /// Returns the maintenance metrics of all reporting nodes.
 #[must_use]
 pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
-    let seen = Evidence::of(view);
-    let reporting: Vec<&NodeView> = view.nodes.iter().filter(|node| seen.reports(node)).collect();
+    let evidence = Evidence::of(view);
+    let reporting: Vec<&NodeView> = view.nodes.iter().filter(|node| evidence.is_reporting(node)).collect();
     let clock = |node: NodeId| {
         let of_node = |other: &&NodeView| {
             let clock = other.surroundings.links.iter().find(|link| link.peer == node)?.clock?;
@@ -118,7 +118,7 @@ const FRAGMENTED_FROM_PERCENT: u64 = 25;
 pub(super) fn is_nearly_full(database: &DatabaseSize) -> bool {
     let is_steady = database.growth.is_some_and(|(_, within_us)| within_us >= GROWTH_WINDOW_US);
     database.quota_bytes.is_some_and(|quota| percent(database.bytes, quota) >= FULL_PERCENT)
-        || is_steady && database.left_us().is_some_and(|us| us < FULL_WITHIN_US)
+        || (is_steady && database.left_us().is_some_and(|us| us < FULL_WITHIN_US))
 }
 
 /// Whether less than half of a large database is in use.
@@ -186,12 +186,17 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
             }
         }
     }
-    let sentence = |(source, nodes): (&SourceStatus, Vec<NodeId>)| {
+    let describe = |(source, nodes): (&SourceStatus, Vec<NodeId>)| {
         let SourceStatus { name, provides, missing } = source;
-        let why = missing.as_deref().unwrap_or_default();
-        safe(&format!("{name} is missing on {} ({why}); it shows {provides}", format_node_ids(&nodes)))
+        let reason = missing.as_deref().unwrap_or_default();
+        safe(&format!("{name} is missing on {} ({reason}); it shows {provides}", format_node_ids(&nodes)))
     };
-    found.into_iter().map(sentence).chain(super::indirect::note(view)).chain(engine_warnings(view)).collect()
+    found
+        .into_iter()
+        .map(describe)
+        .chain(super::indirect::indirect_evidence_note(view))
+        .chain(engine_warnings(view))
+        .collect()
 }
 
 /// Returns the engine's distinct warnings about responsive members.

@@ -30,12 +30,12 @@ use crate::raft::NodeId;
 use crate::util::units::{age, rate};
 
 /// How many election timeouts an entry may wait before writes are called stalled.
-pub(super) const ENTRY_WAITS: u64 = 5;
+pub(super) const COMMIT_STALL_TIMEOUTS: u64 = 5;
 /// How many election timeouts a cluster may be without a leader before writes are called stalled.
-const LEADERLESS: u64 = 2;
+const LEADERLESS_STALL_TIMEOUTS: u64 = 2;
 
 /// Durations shorter than this are not displayed.
-const MOMENT_US: u64 = 50_000;
+const DISPLAYED_DURATION_MIN_US: u64 = 50_000;
 
 /// Whether a cluster accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -93,7 +93,7 @@ impl Verdict {
             Self::Slow { for_us } => Some(for_us),
             Self::Idle | Self::Ok { .. } => None,
         };
-        for_us.filter(|for_us| *for_us >= MOMENT_US)
+        for_us.filter(|for_us| *for_us >= DISPLAYED_DURATION_MIN_US)
     }
 
     /// Whether a write submitted now is applied as usual.
@@ -119,28 +119,28 @@ impl fmt::Display for Verdict {
 /// Decides whether the cluster accepts writes.
 #[must_use]
 pub fn verdict(view: &ClusterView) -> Verdict {
-    let seen = Evidence::of(view);
-    let since_us = seen.since_leader_us();
-    if seen.is_halted_for_good() {
+    let evidence = Evidence::of(view);
+    let since_us = evidence.since_leader_us();
+    if evidence.is_known_stopped() {
         return Verdict::Stalled { for_us: since_us.filter(|_| !view.stopped) };
     }
-    if !seen.has_current_report() {
-        return Verdict::Unknown { for_us: seen.silent_us };
+    if !evidence.has_current_report() {
+        return Verdict::Unknown { for_us: evidence.silent_us };
     }
-    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || seen.leader_fails_requests() {
+    if view.alarms.iter().any(|alarm| alarm.kind.stops_writes()) || evidence.leader_fails_requests() {
         return Verdict::Stalled { for_us: None };
     }
     // Treating unknown ages as zero is safe here, because `Idle` and `Ok` need further evidence
     // below.
-    let waits_us = seen.uncommitted_us().unwrap_or(0);
-    let has_leader = seen.witness().is_some();
+    let waits_us = evidence.uncommitted_us().unwrap_or(0);
+    let has_leader = evidence.commit_source().is_some();
     let leaderless_us = since_us.unwrap_or(0);
-    let patience_us = seen.patience_us;
-    if !seen.could_commit()
-        || seen.lacks_disks()
-        || seen.absent_majority().is_some()
-        || leaderless_us > LEADERLESS * patience_us
-        || waits_us > ENTRY_WAITS * patience_us
+    let max_election_timeout_us = evidence.max_election_timeout_us;
+    if !evidence.could_commit()
+        || evidence.lacks_disk_quorum()
+        || evidence.absent_majority().is_some()
+        || leaderless_us > LEADERLESS_STALL_TIMEOUTS * max_election_timeout_us
+        || waits_us > COMMIT_STALL_TIMEOUTS * max_election_timeout_us
     {
         return Verdict::Stalled { for_us: Some(waits_us.max(leaderless_us)) };
     }
@@ -149,16 +149,16 @@ pub fn verdict(view: &ClusterView) -> Verdict {
         return Verdict::Unknown { for_us: None };
     }
     // A new leader is not known to work until it commits its first entry.
-    let is_new = waits_us > 0 && seen.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
-    if !has_leader || is_new || leaderless_us > patience_us || waits_us > patience_us {
+    let is_new = waits_us > 0 && evidence.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
+    if !has_leader || is_new || leaderless_us > max_election_timeout_us || waits_us > max_election_timeout_us {
         return Verdict::Slow { for_us: waits_us.max(leaderless_us) };
     }
-    let Some(witness) = seen.witness() else { return Verdict::Unknown { for_us: None } };
-    let vitals = &witness.vitals;
+    let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { for_us: None } };
+    let vitals = &commit_source.vitals;
     // Streaming nodes count applied commands only while they lead.
-    let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || seen.leader().is_some());
+    let per_second = vitals.applied_per_second.filter(|_| vitals.polling.is_some() || evidence.leader().is_some());
     let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
-    let is_served = || seen.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
+    let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
     match (vitals.backlog, &vitals.read_probe) {
         (_, Some(ReadProbe::Waiting { for_us })) if !is_written && !is_served() => Verdict::Slow { for_us: *for_us },
         (Backlog::Unknown, _) if !is_written && !is_served() => Verdict::Unknown { for_us: None },
@@ -185,20 +185,20 @@ pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
 /// Whether writes are merely waiting for a normal election to finish.
 #[must_use]
 pub fn is_electing(view: &ClusterView) -> bool {
-    let seen = Evidence::of(view);
+    let evidence = Evidence::of(view);
     let is_in_time = match verdict(view) {
         Verdict::Slow { .. } => true,
         // In a local cluster all faults are known, so the console can predict that the election
         // succeeds.
         Verdict::Stalled { for_us: Some(us) } => {
-            view.session.hosting != Hosting::Attached && us <= ENTRY_WAITS * seen.patience_us
+            view.session.hosting != Hosting::Attached && us <= COMMIT_STALL_TIMEOUTS * evidence.max_election_timeout_us
         }
         _ => false,
     };
     is_in_time
-        && match seen.leader().filter(|_| seen.could_commit()) {
-            Some(leader) => !seen.lacks_disks() && first_of_own_term(leader) > leader.commit,
-            None => view.unreachable_leader().is_none() && view.nodes.iter().any(|node| seen.can_win(node.id)),
+        && match evidence.leader().filter(|_| evidence.could_commit()) {
+            Some(leader) => !evidence.lacks_disk_quorum() && first_of_own_term(leader) > leader.commit,
+            None => view.unreachable_leader().is_none() && view.nodes.iter().any(|node| evidence.can_win(node.id)),
         }
 }
 
@@ -213,14 +213,15 @@ impl Evidence<'_> {
     }
 
     /// Whether stalled disks leave the leader without a majority.
-    pub(super) fn lacks_disks(&self) -> bool {
+    pub(super) fn lacks_disk_quorum(&self) -> bool {
         let hangs = |id| {
-            let is_stuck =
-                |node: &NodeView| node.vitals.polling.is_some() && self.slow_disk_us(node) > Some(self.patience_us);
+            let is_stuck = |node: &NodeView| {
+                node.vitals.polling.is_some() && self.slow_disk_us(node) > Some(self.max_election_timeout_us)
+            };
             self.is_disk_stalled(id) || self.view.node(id).is_some_and(is_stuck)
         };
         let can_write = |leader: &NodeView| {
-            let counts = |voter| voter == leader.id || self.counts(leader, voter);
+            let counts = |voter| voter == leader.id || self.counts_toward_quorum(leader, voter);
             self.view.members.is_majority(|voter| counts(voter) && !hangs(voter))
         };
         self.view.nodes.iter().any(|node| hangs(node.id))
@@ -229,19 +230,19 @@ impl Evidence<'_> {
     }
 
     /// Whether commits are certainly impossible, because the clock is stopped or too few nodes run.
-    pub(super) fn is_halted_for_good(&self) -> bool {
+    pub(super) fn is_known_stopped(&self) -> bool {
         let has_ended = |node| self.view.node(node).is_some_and(|node| self.presence(node).is_gone());
         self.view.stopped
-            || !self.view.members.voters().is_empty() && !self.view.members.is_majority(|node| !has_ended(node))
+            || (!self.view.members.voters().is_empty() && !self.view.members.is_majority(|node| !has_ended(node)))
     }
 
     /// Returns the absent voters if there is no leader and no reachable majority. The list is empty
     /// if the voters are unknown.
     pub(super) fn absent_majority(&self) -> Option<Vec<(NodeId, Hold)>> {
-        if self.witness().is_some() {
+        if self.commit_source().is_some() {
             return None;
         }
-        let is_overdue = self.since_leader_us().is_some_and(|us| us > self.patience_us);
+        let is_overdue = self.since_leader_us().is_some_and(|us| us > self.max_election_timeout_us);
         if !self.view.knows_voters() {
             return is_overdue.then(Vec::new);
         }
@@ -255,11 +256,11 @@ impl Evidence<'_> {
                 Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other) => is_overdue,
                 Some(ConnectFailure::Tls | ConnectFailure::Denied) => false,
             };
-            self.presence(node).is_gone() || is_lost && !self.reports(node) && !self.is_heard_by_peers(node)
+            self.presence(node).is_gone() || (is_lost && !self.is_reporting(node) && !self.has_peer_contact(node))
         };
         let voters = self.view.nodes.iter().filter(|node| !node.is_learner);
         let absent: Vec<_> =
-            voters.filter(is_absent).filter_map(|it| Some((it.id, self.hold_of_presence(it)?))).collect();
+            voters.filter(is_absent).filter_map(|member| Some((member.id, self.presence_problem(member)?))).collect();
         (!self.view.members.is_majority(|voter| absent.iter().all(|(node, _)| *node != voter))).then_some(absent)
     }
 
@@ -269,7 +270,7 @@ impl Evidence<'_> {
         let members = &self.view.members;
         match self.leader() {
             _ if !self.view.knows_voters() => true,
-            Some(leader) => members.is_majority(|voter| voter == leader.id || self.counts(leader, voter)),
+            Some(leader) => members.is_majority(|voter| voter == leader.id || self.counts_toward_quorum(leader, voter)),
             None => self.view.nodes.iter().filter(|node| !self.presence(node).is_gone()).any(|node| {
                 let able = |other| self.view.node(other).is_some_and(|other| !self.presence(other).is_gone());
                 members.is_majority(|other| able(other) && self.are_connected(node.id, other))
@@ -281,7 +282,7 @@ impl Evidence<'_> {
 /// Returns how long writes have been unhealthy, from node reports or else from the session history.
 #[must_use]
 pub fn waiting_us(view: &ClusterView) -> Option<u64> {
-    let word = verdict(view);
-    let open = view.past.interruptions.last().filter(|last| last.ended_us.is_none() && !word.is_good());
-    word.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
+    let status = verdict(view);
+    let open = view.past.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_good());
+    status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
 }

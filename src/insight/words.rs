@@ -10,31 +10,31 @@ use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, counted, duration, size};
 
 /// The maximum number of links listed by name. Longer lists are replaced by a count.
-const LINKS_NAMED: usize = 4;
+const LISTED_LINKS_MAX: usize = 4;
 
 /// Describes a group of nodes that have the same problem.
-fn phrase(held: &[&(NodeId, Hold)]) -> String {
-    let names = format_node_ids(&held.iter().map(|(node, _)| *node).collect::<Vec<_>>());
-    let is_one = held.len() == 1;
-    let are = if is_one { "is" } else { "are" };
-    let longest = || age(held.iter().map(|(_, hold)| hold.for_us()).max().unwrap_or(0));
-    let links = |what: &str| {
-        let link = |hold: &Hold| match hold {
+fn describe_group(group: &[&(NodeId, Hold)]) -> String {
+    let names = format_node_ids(&group.iter().map(|(node, _)| *node).collect::<Vec<_>>());
+    let is_singular = group.len() == 1;
+    let are = if is_singular { "is" } else { "are" };
+    let longest = || age(group.iter().map(|(_, problem)| problem.for_us()).max().unwrap_or(0));
+    let links = |text: &str| {
+        let link = |problem: &Hold| match problem {
             Hold::Cut { from, to }
             | Hold::Link { from, to, .. }
             | Hold::Broken { from, to }
             | Hold::Blocked { from, to } => format!("{from}>{to}"),
             _ => String::new(),
         };
-        let links: Vec<_> = held.iter().map(|(_, hold)| link(hold)).collect();
-        let named = if links.len() > LINKS_NAMED { format!("{} links", links.len()) } else { links.join(" ") };
-        format!("{named} {what}")
+        let links: Vec<_> = group.iter().map(|(_, problem)| link(problem)).collect();
+        let named = if links.len() > LISTED_LINKS_MAX { format!("{} links", links.len()) } else { links.join(" ") };
+        format!("{named} {text}")
     };
     let entries = |entries: &u64| format!("{entries} {}", if *entries == 1 { "entry" } else { "entries" });
-    match held.first().map(|(_, hold)| hold) {
+    match group.first().map(|(_, problem)| problem) {
         None => String::new(),
         Some(Hold::Down) => format!("{names} {are} down"),
-        Some(Hold::NotJoined) => format!("{names} {} added but never joined", if is_one { "was" } else { "were" }),
+        Some(Hold::NotJoined) => format!("{names} {} added but never joined", if is_singular { "was" } else { "were" }),
         Some(Hold::Diverged) => format!("the data of {names} differs from the majority's"),
         Some(Hold::OtherCluster) => format!("another cluster responds at the address of {names}"),
         Some(Hold::Sealed) => format!("{names} {are} sealed"),
@@ -44,17 +44,17 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Unheard) => format!("no data from {names}"),
         Some(Hold::Unknown) => format!("the state of {names} is unknown"),
         Some(Hold::Lost) => format!("the other members have lost contact with {names}"),
-        Some(Hold::Reported(cause)) => super::causes::phrase(*cause, &names, is_one),
+        Some(Hold::Reported(cause)) => super::causes::describe_cause(*cause, &names, is_singular),
         Some(Hold::Cut { .. }) => links("cut"),
-        Some(Hold::Link { rule, .. }) => links(&effect(*rule, is_one)),
-        Some(Hold::Broken { from, to }) if is_one => format!("{from} cannot reach {to} (no fault injected)"),
-        Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = all_apart(held) => {
+        Some(Hold::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
+        Some(Hold::Broken { from, to }) if is_singular => format!("{from} cannot reach {to} (no fault injected)"),
+        Some(Hold::Broken { .. } | Hold::Blocked { .. }) if let Some(nodes) = fully_disconnected_nodes(group) => {
             format!("all links between {} are blocked", format_node_ids(&nodes))
         }
-        Some(Hold::Blocked { from, to }) if is_one => format!("traffic from {from} to {to} is blocked"),
+        Some(Hold::Blocked { from, to }) if is_singular => format!("traffic from {from} to {to} is blocked"),
         Some(Hold::Blocked { .. }) => links("are blocked"),
         Some(
-            hold @ (Hold::Unreachable { .. }
+            problem @ (Hold::Unreachable { .. }
             | Hold::Excluded { .. }
             | Hold::Isolated { .. }
             | Hold::Leaderless
@@ -63,45 +63,51 @@ fn phrase(held: &[&(NodeId, Hold)]) -> String {
             | Hold::SlowSync { .. }
             | Hold::Restarts { .. }
             | Hold::Late { .. }),
-        ) => symptom(hold, &names, is_one, held.iter().map(|(_, hold)| hold.for_us()).max().unwrap_or(0)),
+        ) => describe_symptom(
+            problem,
+            &names,
+            is_singular,
+            group.iter().map(|(_, problem)| problem.for_us()).max().unwrap_or(0),
+        ),
         Some(Hold::Broken { .. }) => links("are blocked (no fault injected)"),
         Some(Hold::Silent { .. }) => format!("{names} silent for {}", longest()),
         Some(Hold::Quarantined) => format!("{names} {are} in quarantine"),
         Some(Hold::Disk { is_stalled, .. }) => {
             let state = if *is_stalled { "stalled".to_owned() } else { format!("slow ({})", longest()) };
-            format!("the {} of {names} {are} {state}", if is_one { "disk" } else { "disks" })
+            format!("the {} of {names} {are} {state}", if is_singular { "disk" } else { "disks" })
         }
         Some(Hold::Snapshot { percent }) => format!("{names} {are} receiving a snapshot ({percent}%)"),
         Some(Hold::Probing { .. }) => format!("{names}: the leader is probing for a matching entry"),
-        Some(Hold::Window { entries: lacks }) if is_one => {
+        Some(Hold::Window { entries: lacks }) if is_singular => {
             format!("{names} lacks {} and must acknowledge earlier ones first", entries(lacks))
         }
         Some(Hold::Window { .. }) => format!("{names} must acknowledge earlier entries first"),
-        Some(Hold::Behind { entries: lacks, left_us }) if is_one => {
+        Some(Hold::Behind { entries: lacks, left_us }) if is_singular => {
             let left = left_us.filter(|us| *us >= 100_000).map_or_else(String::new, |us| format!(", {} left", age(us)));
             format!("{names} lacks {}{left}", entries(lacks))
         }
         Some(Hold::Behind { .. }) => format!("{names} do not have it yet"),
-        Some(Hold::Applying { entries: lacks }) if is_one => format!("{names} has {} to apply", entries(lacks)),
+        Some(Hold::Applying { entries: lacks }) if is_singular => format!("{names} has {} to apply", entries(lacks)),
         Some(Hold::Applying { .. }) => format!("{names} have entries to apply"),
     }
 }
 
 /// Returns the endpoints of the blocked links, if three or more nodes are all mutually
 /// disconnected.
-fn all_apart(held: &[&(NodeId, Hold)]) -> Option<Vec<NodeId>> {
-    let mut nodes: Vec<_> = held.iter().map(|(to, _)| *to).collect();
+fn fully_disconnected_nodes(group: &[&(NodeId, Hold)]) -> Option<Vec<NodeId>> {
+    let mut nodes: Vec<_> = group.iter().map(|(to, _)| *to).collect();
     nodes.sort_unstable();
     nodes.dedup();
-    let is_inside = |(_, hold): &&(NodeId, Hold)| matches!(hold, Hold::Broken { from, .. } | Hold::Blocked { from, .. } if nodes.contains(from));
-    (nodes.len() > 2 && held.len() == nodes.len() * (nodes.len() - 1) && held.iter().all(is_inside)).then_some(nodes)
+    let is_inside = |(_, problem): &&(NodeId, Hold)| matches!(problem, Hold::Broken { from, .. } | Hold::Blocked { from, .. } if nodes.contains(from));
+    (nodes.len() > 2 && group.len() == nodes.len() * (nodes.len() - 1) && group.iter().all(is_inside)).then_some(nodes)
 }
 
 /// Describes an externally observed problem. `us` is its longest duration among the nodes.
-fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
-    let verb = |one: &'static str, many: &'static str| if is_one { one } else { many };
-    let (does, has) = (verb("does", "do"), verb("has", "have"));
-    match hold {
+fn describe_symptom(problem: &Hold, names: &str, is_singular: bool, us: u64) -> String {
+    let verb = |one: &'static str, many: &'static str| if is_singular { one } else { many };
+    let does = verb("does", "do");
+    let has = verb("has", "have");
+    match problem {
         Hold::Unreachable { failure, .. } => {
             let how = match failure {
                 ConnectFailure::Refused => "connection refused",
@@ -138,8 +144,8 @@ fn symptom(hold: &Hold, names: &str, is_one: bool, us: u64) -> String {
 }
 
 /// Describes the effect of a fault rule on one or several links.
-fn effect(rule: LinkRule, is_one: bool) -> String {
-    let s = if is_one { "s" } else { "" };
+fn describe_rule(rule: LinkRule, is_singular: bool) -> String {
+    let s = if is_singular { "s" } else { "" };
     match rule {
         LinkRule::Cut { kind } => format!("drop{s} {} messages", kind.map_or("all", |kind| kind.name())),
         LinkRule::Delay { delay_us, .. } => format!("delay{s} messages by {}", duration(delay_us)),
@@ -148,7 +154,7 @@ fn effect(rule: LinkRule, is_one: bool) -> String {
         LinkRule::Reorder { .. } => format!("reorder{s} messages"),
         LinkRule::Corrupt { .. } => format!("corrupt{s} messages"),
         LinkRule::Bandwidth { bytes_per_second } => {
-            format!("pass{} only {}/s", if is_one { "es" } else { "" }, size(bytes_per_second))
+            format!("pass{} only {}/s", if is_singular { "es" } else { "" }, size(bytes_per_second))
         }
     }
 }
@@ -165,24 +171,24 @@ fn is_alike(one: &Hold, other: &Hold) -> bool {
 }
 
 /// Describes the problems of several nodes, grouping the nodes that have the same problem.
-pub(super) fn list(missing: &[(NodeId, Hold)]) -> String {
+pub(super) fn describe_problems(missing: &[(NodeId, Hold)]) -> String {
     let mut kinds: Vec<&Hold> = Vec::new();
-    for (_, hold) in missing {
-        if !kinds.iter().any(|kind| is_alike(kind, hold)) {
-            kinds.push(hold);
+    for (_, problem) in missing {
+        if !kinds.iter().any(|kind| is_alike(kind, problem)) {
+            kinds.push(problem);
         }
     }
-    let of = |kind: &Hold| missing.iter().filter(|(_, hold)| is_alike(kind, hold)).collect::<Vec<_>>();
-    kinds.into_iter().map(|kind| phrase(&of(kind))).collect::<Vec<_>>().join(", ")
+    let with_kind = |kind: &Hold| missing.iter().filter(|(_, problem)| is_alike(kind, problem)).collect::<Vec<_>>();
+    kinds.into_iter().map(|kind| describe_group(&with_kind(kind))).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats node problems as a suffix that starts with a colon, or as an empty string.
-fn more(missing: &[(NodeId, Hold)]) -> String {
-    if missing.is_empty() { String::new() } else { format!(": {}", list(missing)) }
+fn problem_suffix(missing: &[(NodeId, Hold)]) -> String {
+    if missing.is_empty() { String::new() } else { format!(": {}", describe_problems(missing)) }
 }
 
 /// Returns the suffix that names one voter set of a joint configuration.
-const fn voters(half: Half) -> &'static str {
+const fn voter_set_suffix(half: Half) -> &'static str {
     match half {
         Half::Whole => "",
         Half::Old => " of the old voters",
@@ -190,8 +196,8 @@ const fn voters(half: Half) -> &'static str {
     }
 }
 
-fn clause(why: VoteRefusal) -> String {
-    match why {
+fn describe_vote_refusal(reason: VoteRefusal) -> String {
+    match reason {
         VoteRefusal::OldTerm => "is in a newer term".into(),
         VoteRefusal::AlreadyVoted(other) => format!("voted for {other}"),
         VoteRefusal::LogBehind => "has a newer log".into(),
@@ -203,8 +209,8 @@ fn clause(why: VoteRefusal) -> String {
 
 /// Describes why a leader stepped down.
 #[must_use]
-pub const fn stepped_down(why: StepDownReason) -> &'static str {
-    match why {
+pub const fn stepped_down(reason: StepDownReason) -> &'static str {
+    match reason {
         StepDownReason::HigherTerm => "another node was in a newer term",
         StepDownReason::LostQuorum => "no majority responded within an election timeout",
         StepDownReason::DiskStalled => "its disk stalled",
@@ -218,7 +224,7 @@ impl Reason {
     /// Describes the node problems in this diagnosis. The text is empty if there are none.
     #[must_use]
     pub fn missing_words(&self) -> String {
-        list(self.missing())
+        describe_problems(self.missing())
     }
 
     /// Returns a short description that fits beside the write status in 80 columns.
@@ -230,35 +236,35 @@ impl Reason {
             Self::Refuses { .. } => "an alarm blocks writes".into(),
             Self::NotMeasured => "too little data from the members".into(),
             Self::Alone { .. } => "no leader and no majority".into(),
-            Self::TooFewRun { half: Half::Whole, run, of, needed, missing }
-                if missing.iter().any(|(_, hold)| matches!(hold, Hold::Unreachable { .. } | Hold::Lost)) =>
+            Self::TooFewRun { half: Half::Whole, run, of: total, needed, missing }
+                if missing.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. } | Hold::Lost)) =>
             {
-                format!("{run} of {of} voters {} reachable, {needed} needed", if *run == 1 { "is" } else { "are" })
+                format!("{run} of {total} voters {} reachable, {needed} needed", if *run == 1 { "is" } else { "are" })
             }
-            Self::TooFewRun { run, of, needed, missing, .. }
-                if missing.iter().any(|(_, hold)| matches!(hold, Hold::Sealed | Hold::Reported(_))) =>
+            Self::TooFewRun { run, of: total, needed, missing, .. }
+                if missing.iter().any(|(_, problem)| matches!(problem, Hold::Sealed | Hold::Reported(_))) =>
             {
-                format!("{run} of {of} voters can vote, {needed} needed")
+                format!("{run} of {total} voters can vote, {needed} needed")
             }
-            Self::TooFewRun { half, run, of, needed, .. } => {
+            Self::TooFewRun { half, run, of: total, needed, .. } => {
                 let who = match half {
                     Half::Whole => "nodes",
                     Half::Old => "old voters",
                     Half::New => "new voters",
                 };
-                format!("{run} of {of} {who} running, {needed} needed")
+                format!("{run} of {total} {who} running, {needed} needed")
             }
             Self::Apart { needed, .. } => format!("no {needed} nodes are connected"),
             Self::LeaderCutOff { leader, reaches, needed, .. } => {
                 format!("{leader} leads but reaches {reaches} of {needed} needed")
             }
             Self::NotReplicated { missing, .. }
-                if !missing.is_empty() && missing.iter().all(|(_, hold)| matches!(hold, Hold::Disk { .. })) =>
+                if !missing.is_empty() && missing.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. })) =>
             {
                 format!("writes wait for the disks of {}", nodes())
             }
             Self::NotReplicated { index, .. } => format!("entry {index} waits for {}", nodes()),
-            Self::EarlierTerm { index, own, .. } => format!("entry {index} waits for entry {own}"),
+            Self::EarlierTerm { index, own: term_start, .. } => format!("entry {index} waits for entry {term_start}"),
             Self::VotesWait { .. } => "no leader, votes wait for slow disks".into(),
             Self::VotesLate { .. } => "no leader, votes are late or lost".into(),
             Self::NobodyCanWin { .. } => format!("no leader, needs one of {}", nodes()),
@@ -272,7 +278,7 @@ impl Reason {
                 )
             }
             Self::Electing { candidate, pre_vote, votes, needed, .. } => {
-                electing(*candidate, *pre_vote, *votes, *needed)
+                describe_election(*candidate, *pre_vote, *votes, *needed)
             }
             _ => self.to_string(),
         }
@@ -282,29 +288,38 @@ impl Reason {
     fn fmt_leaderless(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Electing { candidate, pre_vote, votes, needed, silent } => {
-                f.write_str(&electing(*candidate, *pre_vote, *votes, *needed))?;
+                f.write_str(&describe_election(*candidate, *pre_vote, *votes, *needed))?;
                 if silent.is_empty() { Ok(()) } else { write!(f, ", no response from {}", format_node_ids(silent)) }
             }
             Self::VotesRefused { candidate, by, .. } => {
-                let by: Vec<_> = by.iter().map(|(node, why)| format!("{node} ({})", clause(*why))).collect();
+                let by: Vec<_> =
+                    by.iter().map(|(node, reason)| format!("{node} ({})", describe_vote_refusal(*reason))).collect();
                 write!(f, "no leader, {candidate} was refused by {}", by.join(", "))
             }
             Self::SplitVotes { elections } => {
                 write!(f, "no leader, votes were split {elections} times in a row; nodes wait longer each time")
             }
-            Self::VotesLate { missing } => write!(f, "no leader, votes are late or lost: {}", list(missing)),
+            Self::VotesLate { missing } => {
+                write!(f, "no leader, votes are late or lost: {}", describe_problems(missing))
+            }
             Self::NewestAway { newest, last, lack, missing } => {
                 let lacks = if lack.len() == 1 { "lacks" } else { "lack" };
                 let lack = format_node_ids(lack);
-                write!(f, "no leader, {lack} {lacks} entry {last} of {newest}, which cannot lead{}", more(missing))
+                write!(
+                    f,
+                    "no leader, {lack} {lacks} entry {last} of {newest}, which cannot lead{}",
+                    problem_suffix(missing)
+                )
             }
-            Self::NobodyCanWin { missing } => write!(f, "no leader, no node can get a majority: {}", list(missing)),
-            Self::LeadersStepDown { leader, term, why, times, missing } => {
-                let why = stepped_down(*why);
-                write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {why}")?;
-                if missing.is_empty() { Ok(()) } else { write!(f, "; {}", list(missing)) }
+            Self::NobodyCanWin { missing } => {
+                write!(f, "no leader, no node can get a majority: {}", describe_problems(missing))
             }
-            Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", list(missing)),
+            Self::LeadersStepDown { leader, term, why: reason, times, missing } => {
+                let reason = stepped_down(*reason);
+                write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {reason}")?;
+                if missing.is_empty() { Ok(()) } else { write!(f, "; {}", describe_problems(missing)) }
+            }
+            Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", describe_problems(missing)),
             Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
             Self::NoLeader { unheard } if unheard.is_empty() => f.write_str("no leader, an election is due"),
             Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", format_node_ids(unheard)),
@@ -318,14 +333,19 @@ impl Reason {
             Self::Committed { index } => write!(f, "entry {index} is committed"),
             Self::NotWritten { index, last } => write!(f, "there is no entry {index} yet, the last is {last}"),
             Self::NotReplicated { half, index, have, needed, missing } => {
-                write!(f, "entry {index} is on {have} of {needed} disks needed{}{}", voters(*half), more(missing))
-            }
-            Self::EarlierTerm { index, term, own, have, needed, missing } => {
                 write!(
                     f,
-                    "entry {index} of term {term} commits only with entry {own}, the first of this term (§5.4.2), "
+                    "entry {index} is on {have} of {needed} disks needed{}{}",
+                    voter_set_suffix(*half),
+                    problem_suffix(missing)
+                )
+            }
+            Self::EarlierTerm { index, term, own: term_start, have, needed, missing } => {
+                write!(
+                    f,
+                    "entry {index} of term {term} commits only with entry {term_start}, the first of this term (§5.4.2), "
                 )?;
-                write!(f, "which is on {have} of {needed} disks needed{}", more(missing))
+                write!(f, "which is on {have} of {needed} disks needed{}", problem_suffix(missing))
             }
             Self::Committing { index } => write!(f, "entry {index} is on enough disks and about to be committed"),
             Self::Replaced { index, node, by, term, is_gone } => {
@@ -366,7 +386,7 @@ impl Reason {
                     f,
                     "{leader} refuses commands while {} wait to be committed or applied{}",
                     size(*bytes),
-                    more(missing)
+                    problem_suffix(missing)
                 )
             }
             Self::HandsOver { leader, to } => write!(f, "commands wait while {leader} transfers leadership to {to}"),
@@ -374,10 +394,10 @@ impl Reason {
                 write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
             Self::NothingRefused => f.write_str("commands are accepted"),
-            Self::LeadersChange { times, within_us, why, missing } => {
+            Self::LeadersChange { times, within_us, why: reason, missing } => {
                 write!(f, "leadership moved {times} times in {}", age(*within_us))?;
-                why.map_or(Ok(()), |why| write!(f, ", mostly because {}", stepped_down(why)))?;
-                f.write_str(&more(missing))
+                reason.map_or(Ok(()), |reason| write!(f, ", mostly because {}", stepped_down(reason)))?;
+                f.write_str(&problem_suffix(missing))
             }
             Self::LeaderStays { leader, for_us, at_least, counted: changes } => {
                 write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*for_us))?;
@@ -393,13 +413,13 @@ impl Reason {
             Self::MayFail { spare, .. } => {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
-            Self::Interrupted { outage, why } => write!(f, "writes stopped {outage}: {why}"),
+            Self::Interrupted { outage, why: reason } => write!(f, "writes stopped {outage}: {reason}"),
             Self::InterruptedEarlier { at_least_us, ended_ago_us, old_leader, cause, new_leader, term } => {
                 let length =
                     if *at_least_us > 0 { format!(" for at least {}", age(*at_least_us)) } else { String::new() };
                 write!(f, "writes stopped{length}, until {new_leader} won term {term} {} ago: ", age(*ended_ago_us))?;
                 match cause {
-                    Some(why) => write!(f, "{old_leader} stepped down because {}", stepped_down(*why)),
+                    Some(reason) => write!(f, "{old_leader} stepped down because {}", stepped_down(*reason)),
                     None => write!(f, "the leader {old_leader} stopped or was unreachable"),
                 }
             }
@@ -418,12 +438,12 @@ impl Reason {
                 write!(f, "{leader} leads but does not report to this console")
             }
             Self::LeaderUnheard { leader: None } => f.write_str("the leader does not report to this console"),
-            _ => f.write_str(&list(self.missing())),
+            _ => f.write_str(&describe_problems(self.missing())),
         }
     }
 }
 
-fn electing(candidate: NodeId, pre_vote: bool, votes: usize, needed: usize) -> String {
+fn describe_election(candidate: NodeId, pre_vote: bool, votes: usize, needed: usize) -> String {
     let votes_of = if pre_vote { "pre-votes" } else { "votes" };
     format!("no leader, {candidate} has {votes} of {needed} {votes_of}")
 }
@@ -432,7 +452,7 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Good { verdict, missing } if missing.is_empty() => write!(f, "writes {verdict}"),
-            Self::Good { verdict, missing } => write!(f, "writes {verdict}, but {}", list(missing)),
+            Self::Good { verdict, missing } => write!(f, "writes {verdict}, but {}", describe_problems(missing)),
             Self::EndpointsDisagree { verdict } => {
                 write!(f, "writes {verdict}, but the endpoints may belong to different clusters")
             }
@@ -440,14 +460,14 @@ impl fmt::Display for Reason {
             Self::NoSuchNode { node } => write!(f, "there is no {node} in this cluster"),
             Self::ClockStopped => f.write_str("the cluster's clock is stopped"),
             Self::ViewLost { why: None } => f.write_str("no node reports to this console; the cluster may be working"),
-            Self::ViewLost { why: Some(why) } => {
-                write!(f, "no node reports to this console ({why}); the cluster may be working")
+            Self::ViewLost { why: Some(reason) } => {
+                write!(f, "no node reports to this console ({reason}); the cluster may be working")
             }
-            Self::OnlyHere { node, why } => {
+            Self::OnlyHere { node, why: reason } => {
                 write!(f, "{node} is connected to the other nodes, but does not respond to this console")?;
-                why.as_ref().map_or(Ok(()), |why| write!(f, " ({why})"))
+                reason.as_ref().map_or(Ok(()), |reason| write!(f, " ({reason})"))
             }
-            Self::TooFewRun { missing, .. } => write!(f, "{}{}", self.brief(), more(missing)),
+            Self::TooFewRun { missing, .. } => write!(f, "{}{}", self.brief(), problem_suffix(missing)),
             Self::NotMeasured => {
                 f.write_str("no entry is being committed, and the members do not report whether any is waiting")
             }
@@ -465,14 +485,14 @@ impl fmt::Display for Reason {
             Self::Apart { needed, faults, groups, missing } => {
                 let sides = groups.iter().map(format_node_ids).collect::<Vec<_>>().join(" | ");
                 let sides = if sides.is_empty() { sides } else { format!("the network is split into {sides}") };
-                let what = [faults.join("; "), sides, list(missing)];
+                let what = [faults.join("; "), sides, describe_problems(missing)];
                 let what: Vec<_> = what.into_iter().filter(|part| !part.is_empty()).collect();
                 let colon = if what.is_empty() { "" } else { ": " };
                 write!(f, "no {needed} nodes are connected{colon}{}", what.join(", "))
             }
             Self::LeaderCutOff { leader, half, reaches, needed, missing, .. } => {
-                let of = voters(*half);
-                write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", more(missing))
+                let of = voter_set_suffix(*half);
+                write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", problem_suffix(missing))
             }
             _ => self.fmt_leaderless(f),
         }

@@ -98,7 +98,8 @@ impl fmt::Display for OutageParts {
         let (Some(detect_us), Some(elect_us), Some(_)) = (self.detect_us, self.elect_us, self.commit_us) else {
             return Ok(());
         };
-        let (detect, elect) = (rounded(detect_us), rounded(elect_us));
+        let detect = rounded(detect_us);
+        let elect = rounded(elect_us);
         // Derive the last phase by subtraction, so that the rounded phases add up to the total.
         let commit = all.saturating_sub(detect + elect);
         write!(f, " = detect {} + elect {} + first commit {}", seconds(detect), seconds(elect), seconds(commit))

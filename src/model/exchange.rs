@@ -91,7 +91,7 @@ impl Precondition {
     /// unchanged. The term matters only for a leader.
     #[must_use]
     pub fn holds(self, now: Self) -> bool {
-        let led = |standing: Self| (standing.role == Role::Leader).then_some(standing.term);
+        let led = |state: Self| (state.role == Role::Leader).then_some(state.term);
         (self.epoch, led(self)) == (now.epoch, led(now))
     }
 }

@@ -68,11 +68,11 @@ pub fn resolve(view: &ClusterView, mut operation: Operation) -> Operation {
 }
 
 /// The state of the nodes and links after an operation.
-struct After<'a> {
+struct Topology<'a> {
     view: &'a ClusterView,
     /// The nodes that the operation targets.
-    hit: Vec<NodeId>,
-    gone: Vec<NodeId>,
+    targets: Vec<NodeId>,
+    stopped: Vec<NodeId>,
     cut: Vec<(NodeId, NodeId)>,
     /// The links that the operation affects, whether or not it cuts them.
     touched: Vec<(NodeId, NodeId)>,
@@ -80,13 +80,13 @@ struct After<'a> {
     replaces: bool,
 }
 
-impl<'a> After<'a> {
+impl<'a> Topology<'a> {
     fn now(view: &'a ClusterView) -> Self {
-        Self { view, hit: Vec::new(), gone: Vec::new(), cut: Vec::new(), touched: Vec::new(), replaces: false }
+        Self { view, targets: Vec::new(), stopped: Vec::new(), cut: Vec::new(), touched: Vec::new(), replaces: false }
     }
 
-    fn is_able(&self, node: &NodeView) -> bool {
-        node.is_running() && !node.is_quarantined() && !self.gone.contains(&node.id)
+    fn is_available(&self, node: &NodeView) -> bool {
+        node.is_running() && !node.is_quarantined() && !self.stopped.contains(&node.id)
     }
 
     fn passes(&self, from: NodeId, to: NodeId) -> bool {
@@ -95,17 +95,18 @@ impl<'a> After<'a> {
 
     /// Returns the voters that have two-way connections to a majority.
     fn could_lead(&self) -> Vec<NodeId> {
-        let able: Vec<NodeId> = self.view.nodes.iter().filter(|node| self.is_able(node)).map(|node| node.id).collect();
+        let able: Vec<NodeId> =
+            self.view.nodes.iter().filter(|node| self.is_available(node)).map(|node| node.id).collect();
         let members = &self.view.members;
-        let meets = |one: NodeId, other: NodeId| {
-            other == one || able.contains(&other) && self.passes(one, other) && self.passes(other, one)
+        let reaches = |one: NodeId, other: NodeId| {
+            other == one || (able.contains(&other) && self.passes(one, other) && self.passes(other, one))
         };
-        let could = |one: &NodeId| members.is_voter(*one) && members.is_majority(|other| meets(*one, other));
+        let could = |one: &NodeId| members.is_voter(*one) && members.is_majority(|other| reaches(*one, other));
         able.iter().copied().filter(could).collect()
     }
 }
 
-pub(super) fn hit(view: &ClusterView, target: Target) -> Vec<NodeId> {
+pub(super) fn target_nodes(view: &ClusterView, target: Target) -> Vec<NodeId> {
     match target {
         Target::Node(node) => vec![node],
         Target::Leader => view.leader().map(|leader| leader.id).into_iter().collect(),
@@ -130,29 +131,29 @@ fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     }
 }
 
-fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<After<'a>> {
+fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a>> {
     let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
     let pairs = || ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to))).filter(|(from, to)| from != to);
-    let mut after = After::now(view);
+    let mut after = Topology::now(view);
     match operation {
         Operation::Crash(target)
         | Operation::Pause(target)
         | Operation::FillDisk(target)
         | Operation::FailDisk(target) => {
-            after.hit = hit(view, *target);
-            after.gone.clone_from(&after.hit);
+            after.targets = target_nodes(view, *target);
+            after.stopped.clone_from(&after.targets);
         }
         Operation::Isolate(target) => {
-            let hit = hit(view, *target);
-            after.cut = pairs().filter(|(from, to)| hit.contains(from) || hit.contains(to)).collect();
-            after.hit = hit;
+            let targets = target_nodes(view, *target);
+            after.cut = pairs().filter(|(from, to)| targets.contains(from) || targets.contains(to)).collect();
+            after.targets = targets;
         }
         Operation::Partition(groups) => {
             // A single group is split from all other nodes. With several groups, unlisted nodes are
             // isolated.
             let rest = groups.len();
             let side = |id: &NodeId| groups.iter().position(|group| group.contains(id)).unwrap_or(rest);
-            let apart = |from: &NodeId, to: &NodeId| side(from) != side(to) || rest > 1 && side(from) == rest;
+            let apart = |from: &NodeId, to: &NodeId| side(from) != side(to) || (rest > 1 && side(from) == rest);
             after.cut = pairs().filter(|(from, to)| apart(from, to)).collect();
             after.replaces = true;
         }
@@ -162,8 +163,10 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<After<'a>> 
                 after.cut.clone_from(&after.touched);
             }
         }
-        Operation::SlowDisk { node, .. } | Operation::SkewClock { node, .. } => after.hit = hit(view, *node),
-        Operation::FlipByte { node, .. } => after.hit = vec![*node],
+        Operation::SlowDisk { node, .. } | Operation::SkewClock { node, .. } => {
+            after.targets = target_nodes(view, *node)
+        }
+        Operation::FlipByte { node, .. } => after.targets = vec![*node],
         Operation::Submit { .. }
         | Operation::Read { .. }
         | Operation::Unpause(_)
@@ -288,16 +291,18 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     if let Operation::Members(change) = operation {
         return of_members(view, operation, change);
     }
-    let now = After::now(view);
-    let then = after(view, operation)?;
-    let (before, left) = (now.could_lead(), then.could_lead());
-    let takes_node = view.nodes.iter().any(|node| node.is_running() && then.gone.contains(&node.id));
-    let takes_link = then.cut.iter().any(|(from, to)| now.passes(*from, *to));
+    let now = Topology::now(view);
+    let projected = after(view, operation)?;
+    let before = now.could_lead();
+    let left = projected.could_lead();
+    let takes_node = view.nodes.iter().any(|node| node.is_running() && projected.stopped.contains(&node.id));
+    let takes_link = projected.cut.iter().any(|(from, to)| now.passes(*from, *to));
     // Repeating a fault that is already active has no further impact.
     let takes = takes_node || takes_link;
     let leader = view.leader().filter(|_| takes);
-    let lost = leader
-        .filter(|leader| then.gone.contains(&leader.id) || before.contains(&leader.id) && !left.contains(&leader.id));
+    let lost = leader.filter(|leader| {
+        projected.stopped.contains(&leader.id) || (before.contains(&leader.id) && !left.contains(&leader.id))
+    });
     let quorum = takes && left.is_empty();
     let cluster = safe(&view.name).trim().to_owned();
     let wants = match lost {
@@ -307,16 +312,16 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
         _ => cluster,
     };
     let taken = before.iter().filter(|id| !left.contains(id)).count();
-    let object = match (then.hit.as_slice(), lost) {
+    let object = match (projected.targets.as_slice(), lost) {
         ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, or_dash(leader.term)),
-        ([], None) => links(&then),
+        ([], None) => links(&projected),
         ([one], Some(leader)) if *one == leader.id => format!("{one}, which leads term {}", or_dash(leader.term)),
-        (hit, _) if then.cut.is_empty() => format_node_ids(hit),
-        (hit, _) => format!("{}: {}", format_node_ids(hit), links(&then)),
+        (targets, _) if projected.cut.is_empty() => format_node_ids(targets),
+        (targets, _) => format!("{}: {}", format_node_ids(targets), links(&projected)),
     };
     let lasts = if matches!(operation, Operation::Pause(_)) {
         "until it is resumed (P)"
-    } else if then.gone.is_empty() {
+    } else if projected.stopped.is_empty() {
         "until it is healed (H), expires, or this console exits"
     } else if view.session.hosting == Hosting::Attached {
         "until it is restarted on its own machine"
@@ -341,7 +346,8 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
     let plan = MemberPlan::of(view, change).ok()?;
     let runs = |voter: &&NodeId| plan.runs(view, **voter);
     let running = plan.after.voters().iter().filter(runs).count();
-    let (voters, quorum) = (plan.after.voters().len(), plan.after.majority());
+    let voters = plan.after.voters().len();
+    let quorum = plan.after.majority();
     if running >= quorum {
         return None;
     }
@@ -359,8 +365,8 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
 }
 
 /// Describes the affected links, counting each direction separately.
-fn links(then: &After<'_>) -> String {
-    let touched = if then.touched.is_empty() { &then.cut } else { &then.touched };
+fn links(projected: &Topology<'_>) -> String {
+    let touched = if projected.touched.is_empty() { &projected.cut } else { &projected.touched };
     match touched.as_slice() {
         [(from, to)] => format!("the link {from}>{to}"),
         many => format!("{} links", many.len()),

@@ -61,10 +61,10 @@ impl LogEntry {
     /// Truncates and sanitizes the texts of entries that came from a node or a file.
     pub fn sanitize_all(entries: &mut Arc<[Self]>) {
         // Avoid copying clean entries, because a recording has millions of them.
-        let is_fine = |text: &str, cells| {
+        let is_clean = |text: &str, cells| {
             is_safe(text) && if text.is_ascii() { text.len() <= cells } else { clip(text, cells) == text }
         };
-        let needs_work = |entry: &Self| matches!(&entry.content, EntryContent::Command { label, text } if !is_fine(label, LABEL_CELLS) || !is_fine(text, TEXT_CELLS));
+        let needs_work = |entry: &Self| matches!(&entry.content, EntryContent::Command { label, text } if !is_clean(label, LABEL_CELLS) || !is_clean(text, TEXT_CELLS));
         if entries.iter().any(needs_work) {
             *entries = entries.iter().cloned().map(Self::sanitized).collect();
         }
@@ -72,7 +72,8 @@ impl LogEntry {
 
     fn sanitized(mut self) -> Self {
         if let EntryContent::Command { label, text } = &mut self.content {
-            (*label, *text) = (clip(&safe(label), LABEL_CELLS), clip(&safe(text), TEXT_CELLS));
+            *label = clip(&safe(label), LABEL_CELLS);
+            *text = clip(&safe(text), TEXT_CELLS);
         }
         self
     }

@@ -26,14 +26,14 @@ impl MemberPlan {
     /// Plans a membership change. Fails if the change is invalid or too few voters would be
     /// running.
     pub fn of(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
-        let plan = Self::whatever_runs(view, operation)?;
+        let plan = Self::unchecked(view, operation)?;
         if !matches!(operation, MemberOperation::Forced(_)) {
             plan.check(view, operation)?;
         }
         Ok(plan)
     }
 
-    fn whatever_runs(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
+    fn unchecked(view: &ClusterView, operation: &MemberOperation) -> Result<Self, Refused> {
         let now = view.members.after_joint();
         // Skip the steps that are already done, so that repeating an interrupted command resumes
         // it.
@@ -62,7 +62,7 @@ impl MemberPlan {
                 let change = MemberChange::Move { node: *node, address: address.clone() };
                 ((now.addresses().get(node) != Some(address)).then_some(change), [None, None])
             }
-            MemberOperation::Forced(operation) => return Self::whatever_runs(view, operation),
+            MemberOperation::Forced(operation) => return Self::unchecked(view, operation),
         };
         let mut steps: Vec<Vec<_>> = vec![first.into_iter().collect(), second.into_iter().flatten().collect()];
         steps.retain(|step| !step.is_empty());
@@ -76,7 +76,7 @@ impl MemberPlan {
         });
         let before = view.members.clone();
         let after = steps.iter().try_fold(before.clone(), |before, step: &Vec<_>| {
-            before.changed(step).map(|next| next.after_joint()).map_err(|why| Refused::from(&why))
+            before.changed(step).map(|next| next.after_joint()).map_err(|reason| Refused::from(&reason))
         })?;
         let after = after.after_joint();
         Ok(Self { steps, before, after, added, removed })
@@ -97,21 +97,23 @@ impl MemberPlan {
             return Err(Refused::new(RefusalCode::NoLeader, NO_LEADER));
         }
         let running = self.after.voters().iter().filter(|voter| runs(**voter)).count();
-        let (voters, majority) = (self.after.voters().len(), self.after.majority());
-        let why = format!(
+        let voters = self.after.voters().len();
+        let majority = self.after.majority();
+        let reason = format!(
             "only {running} of the {voters} voters would be running, and a majority is {majority}: restart \
              some first, or use `member force {operation}` if they are running but unreachable from this \
              console"
         );
-        Err(Refused::new(RefusalCode::NotReady, why))
+        Err(Refused::new(RefusalCode::NotReady, reason))
     }
 
     /// Describes the resulting fault tolerance, as in `4 voters tolerate 1 failure, as 3 did`.
     #[must_use]
     pub fn tolerance(&self) -> String {
         let tolerated = |members: &Configuration| members.voters().len() - members.majority();
-        let (before, voters, failures) =
-            (self.before.voters().len(), self.after.voters().len(), tolerated(&self.after));
+        let before = self.before.voters().len();
+        let voters = self.after.voters().len();
+        let failures = tolerated(&self.after);
         let (nodes, verb) = if voters == 1 { ("voter", "tolerates") } else { ("voters", "tolerate") };
         let times = if failures == 1 { "failure" } else { "failures" };
         let is_same = before != voters && tolerated(&self.before) == failures;
@@ -121,8 +123,8 @@ impl MemberPlan {
 }
 
 impl From<&ChangeRefusal> for Refused {
-    fn from(why: &ChangeRefusal) -> Self {
-        let code = match why {
+    fn from(reason: &ChangeRefusal) -> Self {
+        let code = match reason {
             ChangeRefusal::UnderWay | ChangeRefusal::Transfer | ChangeRefusal::NotReady => RefusalCode::NotReady,
             ChangeRefusal::Silent(_) | ChangeRefusal::Behind { .. } | ChangeRefusal::Unread(_) => {
                 RefusalCode::Unreachable
@@ -136,6 +138,6 @@ impl From<&ChangeRefusal> for Refused {
             | ChangeRefusal::NoVoters
             | ChangeRefusal::Address => RefusalCode::Invalid,
         };
-        Self::new(code, why.to_string())
+        Self::new(code, reason.to_string())
     }
 }

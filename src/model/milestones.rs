@@ -32,8 +32,8 @@ pub struct JournalPart {
 /// Whether an event belongs in the journal, which keeps only rare events that help explain
 /// incidents.
 #[must_use]
-pub const fn is_milestone(what: &ClusterEventKind) -> bool {
-    match what {
+pub const fn is_milestone(kind: &ClusterEventKind) -> bool {
+    match kind {
         ClusterEventKind::Node { event, .. } => marks(&event.kind),
         ClusterEventKind::RunState { run_state, .. } => {
             matches!(

@@ -43,8 +43,8 @@ impl Severity {
 }
 
 #[must_use]
-pub fn severity(happened: &ClusterEvent) -> Severity {
-    match &happened.what {
+pub fn severity(cluster_event: &ClusterEvent) -> Severity {
+    match &cluster_event.what {
         ClusterEventKind::Node { event, .. } => event_severity(&event.kind),
         ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. } => Severity::Error,
         ClusterEventKind::RunState {
@@ -94,27 +94,27 @@ fn event_severity(kind: &EventKind) -> Severity {
 
 /// Describes an event without a timestamp. Returns `None` for events that are not displayed.
 #[must_use]
-pub fn sentence(happened: &ClusterEvent) -> Option<String> {
-    match &happened.what {
-        ClusterEventKind::Node { node, event } => is_told(event).then(|| event_sentence(*node, event)),
+pub fn sentence(cluster_event: &ClusterEvent) -> Option<String> {
+    match &cluster_event.what {
+        ClusterEventKind::Node { node, event } => is_told(event).then(|| describe_raft_event(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
             // The more detailed `Started` event is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
             RunState::Sealed => Some(format!("{node} is sealed")),
             RunState::Paused => Some(format!("{node} is paused: its process is frozen, its timers will fire late")),
-            RunState::Unreachable { why, .. } => {
-                Some(format!("{node} is unreachable and may or may not be running: {}", safe(why)))
+            RunState::Unreachable { why: reason, .. } => {
+                Some(format!("{node} is unreachable and may or may not be running: {}", safe(reason)))
             }
             RunState::Crashed { .. } => Some(format!("{node} crashed: any data not synced to disk is lost")),
-            RunState::Halted { why } => Some(format!("{node} halts: {}", safe(why))),
+            RunState::Halted { why: reason } => Some(format!("{node} halts: {}", safe(reason))),
         },
         ClusterEventKind::Note { node, note } => Some(format!("{node}: {}", safe(note))),
         ClusterEventKind::Polled { node, change } => Some(format!("{node} {} (seen between two polls)", safe(change))),
         ClusterEventKind::Applied { node, index, command, .. } => {
             Some(format!("{node} applies entry {index}: {}", quote(command)))
         }
-        ClusterEventKind::Faults { what } => Some(format!("by the operator: {}", safe(what))),
-        ClusterEventKind::Clock { what } | ClusterEventKind::Forecast { what, .. } => Some(safe(what)),
+        ClusterEventKind::Faults { what: text } => Some(format!("by the operator: {}", safe(text))),
+        ClusterEventKind::Clock { what: text } | ClusterEventKind::Forecast { what: text, .. } => Some(safe(text)),
         ClusterEventKind::Outage(outage) => Some(format!("writes stopped {outage}")),
         ClusterEventKind::Dropped { from, to, kind, count } => match kind {
             MessageKind::RequestVote
@@ -143,9 +143,9 @@ pub fn sentence(happened: &ClusterEvent) -> Option<String> {
 pub const fn is_told(event: &Event) -> bool {
     match &event.kind {
         // After a vote request, the following vote or refusal event is displayed instead.
-        EventKind::BecameFollower { leader: None } => !asked_for_a_vote(event.cause),
+        EventKind::BecameFollower { leader: None } => !is_vote_request(event.cause),
         // Display these events only on the leader, because followers merely repeat its decision.
-        EventKind::Committed { .. } | EventKind::MembersChanged { .. } => !follows(event.cause),
+        EventKind::Committed { .. } | EventKind::MembersChanged { .. } => !is_follower_cause(event.cause),
         // Voters report their own refusals, and individual pre-votes are too detailed to display.
         EventKind::VoteCounted { granted, pre, .. } => *granted && !*pre,
         // A pre-vote request from an old term has no effect.
@@ -179,16 +179,16 @@ pub enum Vain {
 
 /// Classifies an event as a step of a failing election, so that repeats can be collapsed.
 #[must_use]
-pub fn in_vain(happened: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
-    let ClusterEventKind::Node { node, event } = &happened.what else { return None };
-    let vain = match &event.kind {
+pub fn in_vain(cluster_event: &ClusterEvent) -> Option<(NodeId, Term, Vain)> {
+    let ClusterEventKind::Node { node, event } = &cluster_event.what else { return None };
+    let step = match &event.kind {
         EventKind::ElectionTimeout { .. } => Vain::TimesOut,
         EventKind::BecamePreCandidate { .. } => Vain::Asks,
         EventKind::VoteRefused { candidate, pre: true, .. } => Vain::Refuses(*candidate),
         EventKind::BecameFollower { leader: None } if is_pre_vote_reply(event.cause) => Vain::GivesUp,
         _ => return None,
     };
-    Some((*node, event.term, vain))
+    Some((*node, event.term, step))
 }
 
 /// Describes a node that returns without a restart, for which there is no Raft event.
@@ -215,8 +215,8 @@ pub fn answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
         Answer::Done(text) => safe(text),
         Answer::Client { outcome, node, took_us } => client_outcome(outcome, *node, *took_us, commands),
         Answer::Status(view) => who_leads(view),
-        Answer::Refused { why, .. } => format!("refused: {}", safe(why)),
-        Answer::TimedOut { why } => format!("timed out: {}", safe(why)),
+        Answer::Refused { why: reason, .. } => format!("refused: {}", safe(reason)),
+        Answer::TimedOut { why: reason } => format!("timed out: {}", safe(reason)),
     }
 }
 
@@ -242,8 +242,8 @@ pub const CLOCK_PACE: &str = "cluster time runs at";
 /// Whether a clock event only reports `stop`, `resume` or `pace`. This matches on the text, because
 /// recordings store nothing else about the event.
 #[must_use]
-pub fn is_clock_setting(what: &str) -> bool {
-    [CLOCK_STOPPED, CLOCK_RUNS, CLOCK_PACE].iter().any(|start| what.starts_with(start))
+pub fn is_clock_setting(text: &str) -> bool {
+    [CLOCK_STOPPED, CLOCK_RUNS, CLOCK_PACE].iter().any(|start| text.starts_with(start))
 }
 
 /// The message for a command whose client session has expired.
@@ -260,18 +260,18 @@ fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, c
             format!("{reply} ({entry}term {}, after {took})", position.term)
         }
         ClientOutcome::Value { index, reply } => {
-            let (reply, from) =
-                (commands.describe_reply(reply), node.map_or_else(String::new, |node| format!(" from {node}")));
+            let reply = commands.describe_reply(reply);
+            let from = node.map_or_else(String::new, |node| format!(" from {node}"));
             let entry = index.non_zero().map(|index| format!(" at entry {index}")).unwrap_or_default();
             format!("{reply} (read{from}{entry}, after {took})")
         }
-        ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why } => {
-            format!("not applied: {}", safe(&why.to_string()))
+        ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason } => {
+            format!("not applied: {}", safe(&reason.to_string()))
         }
         ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
-        ClientOutcome::Unknown { reason: why } => {
-            format!("outcome unknown, it may still be applied: {}", safe(&why.to_string()))
+        ClientOutcome::Unknown { reason } => {
+            format!("outcome unknown, it may still be applied: {}", safe(&reason.to_string()))
         }
         ClientOutcome::SessionExpired => format!("unknown: {SESSION_EXPIRED}"),
     }
@@ -285,13 +285,13 @@ fn quote(text: &str) -> String {
 }
 
 /// Describes a Raft event for the event log.
-fn event_sentence(node: NodeId, event: &Event) -> String {
+fn describe_raft_event(node: NodeId, event: &Event) -> String {
     let term = event.term;
     match &event.kind {
         EventKind::Started { epoch, last, snapshot, quarantined } => {
             let epoch = if epoch.0 > 1 { format!(", epoch {epoch},") } else { String::new() };
-            let doubt = if *quarantined { "; it may have lost entries" } else { "" };
-            format!("{node} starts{epoch} in term {term} with {}{doubt}", log_found(*last, *snapshot))
+            let warning = if *quarantined { "; it may have lost entries" } else { "" };
+            format!("{node} starts{epoch} in term {term} with {}{warning}", describe_log(*last, *snapshot))
         }
         EventKind::ElectionTimeout { waited_ticks } => {
             format!(
@@ -312,11 +312,11 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         EventKind::BecameLeader => format!("{node} leads term {term}: a majority voted for it (§5.2)"),
         EventKind::BecameFollower { leader: Some(leader) } => format!("{node} follows {leader} in term {term}"),
         EventKind::BecameFollower { leader: None } => format!("{node} is in term {term} and waits for a leader (§5.1)"),
-        EventKind::SteppedDown { why } => stepped_down(node, event, *why),
+        EventKind::SteppedDown { why: reason } => stepped_down(node, event, *reason),
         EventKind::Voted { candidate } => {
             format!("{node} votes for {} in term {term} (§5.2)", self_or(node, *candidate))
         }
-        EventKind::VoteRefused { candidate, pre, why } => refused(node, event, *candidate, *pre, *why),
+        EventKind::VoteRefused { candidate, pre, why: reason } => refused(node, event, *candidate, *pre, *reason),
         EventKind::Truncated { from, to } => truncated(node, *from, *to),
         EventKind::Committed { index } => {
             format!("{node} commits up to entry {index}: a majority holds it on disk (§5.3)")
@@ -345,12 +345,12 @@ fn event_sentence(node: NodeId, event: &Event) -> String {
         EventKind::Compacted { first } => {
             format!("{node} removes its log before entry {first}: the snapshot covers it (§7)")
         }
-        EventKind::Ignored { from, message, why } => ignored(node, *from, *message, *why),
-        kind => rare(node, kind),
+        EventKind::Ignored { from, message, why: reason } => ignored(node, *from, *message, *reason),
+        kind => describe_rare_event(node, kind),
     }
 }
 
-fn rare(node: NodeId, kind: &EventKind) -> String {
+fn describe_rare_event(node: NodeId, kind: &EventKind) -> String {
     match kind {
         EventKind::Quarantined => {
             format!(
@@ -400,7 +400,7 @@ fn members_changed(node: NodeId, configuration: &Configuration) -> String {
     format!("{node} now uses these voters: {voters}{learners} (thesis 4.1)")
 }
 
-fn log_found(last: LogPosition, snapshot: Index) -> String {
+fn describe_log(last: LogPosition, snapshot: Index) -> String {
     match (last.index, snapshot) {
         (Index::ZERO, _) => "an empty log".to_owned(),
         (index, Index::ZERO) => format!("a log up to entry {index} of term {}", last.term),
@@ -416,8 +416,8 @@ fn truncated(node: NodeId, from: Index, to: Index) -> String {
     }
 }
 
-fn ignored(node: NodeId, from: NodeId, message: MessageKind, why: IgnoreReason) -> String {
-    let reason = match why {
+fn ignored(node: NodeId, from: NodeId, message: MessageKind, cause: IgnoreReason) -> String {
+    let reason = match cause {
         IgnoreReason::NotAMember => format!("{from} is no longer a member"),
         IgnoreReason::Malformed => "it is malformed".to_owned(),
         IgnoreReason::Corrupt => "its checksum is wrong".to_owned(),
@@ -430,7 +430,7 @@ fn self_or(node: NodeId, other: NodeId) -> String {
     if node == other { "itself".into() } else { other.to_string() }
 }
 
-const fn follows(cause: Cause) -> bool {
+const fn is_follower_cause(cause: Cause) -> bool {
     matches!(
         cause,
         Cause::Message { kind: MessageKind::Heartbeat | MessageKind::AppendEntries | MessageKind::InstallSnapshot, .. }
@@ -443,13 +443,13 @@ const fn is_pre_vote_reply(cause: Cause) -> bool {
     matches!(cause, Cause::Message { kind: MessageKind::PreVoteReply, .. })
 }
 
-const fn asked_for_a_vote(cause: Cause) -> bool {
+const fn is_vote_request(cause: Cause) -> bool {
     matches!(cause, Cause::Message { kind: MessageKind::RequestVote | MessageKind::TransferVote, .. })
 }
 
-fn stepped_down(node: NodeId, event: &Event, why: StepDownReason) -> String {
+fn stepped_down(node: NodeId, event: &Event, reason: StepDownReason) -> String {
     let term = event.term;
-    match why {
+    match reason {
         StepDownReason::HigherTerm => format!("{node} steps down: it saw the newer term {term} (§5.1)"),
         StepDownReason::LostQuorum => {
             format!("{node} steps down: no majority responded within an election timeout (thesis 6.2)")
@@ -471,9 +471,9 @@ fn stepped_down(node: NodeId, event: &Event, why: StepDownReason) -> String {
     }
 }
 
-fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, why: VoteRefusal) -> String {
+fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, cause: VoteRefusal) -> String {
     let term = event.term;
-    let reason = match why {
+    let reason = match cause {
         VoteRefusal::OldTerm => format!("the request is from a term before {term} (§5.1)"),
         VoteRefusal::AlreadyVoted(other) => format!("it has voted for {} in term {term} (§5.2)", self_or(node, other)),
         VoteRefusal::LogBehind => "its own log is newer (§5.4.1)".into(),
@@ -482,6 +482,6 @@ fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, why: VoteR
         VoteRefusal::Quarantined => "it may have lost part of its log".into(),
         VoteRefusal::JustStarted => "it has just started, and a leader may still hold a lease (thesis 6.4.1)".into(),
     };
-    let what = if pre { "pre-vote" } else { "vote" };
-    format!("{node} refuses {candidate} its {what}: {reason}")
+    let text = if pre { "pre-vote" } else { "vote" };
+    format!("{node} refuses {candidate} its {text}: {reason}")
 }

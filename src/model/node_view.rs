@@ -330,8 +330,8 @@ impl From<&PeerStatus> for FollowerProgress {
 }
 
 impl From<&OwnReport> for NodeReport {
-    fn from(own: &OwnReport) -> Self {
-        let OwnReport { status, metrics, .. } = own;
+    fn from(report: &OwnReport) -> Self {
+        let OwnReport { status, metrics, .. } = report;
         Self {
             epoch: status.epoch,
             role: Some(status.role),
@@ -345,7 +345,7 @@ impl From<&OwnReport> for NodeReport {
             followers: (status.role == Role::Leader).then(|| status.peers.iter().map(Into::into).collect()),
             configuration: Some(status.configuration.clone()),
             vitals: Vitals {
-                election_timeout_us: Some(own.election_timeout_ticks.saturating_mul(TICK_US)),
+                election_timeout_us: Some(report.election_timeout_ticks.saturating_mul(TICK_US)),
                 since_leader_us: Some(metrics.since_leader_us),
                 backlog: metrics.uncommitted_us.map_or(Backlog::Empty, Backlog::Waiting),
                 unsynced_us: metrics.unsynced_us,
@@ -388,9 +388,9 @@ impl NodeView {
 
     /// Creates the view of a native node from its latest report, if there is one.
     #[must_use]
-    pub fn new(id: NodeId, run_state: RunState, own: Option<OwnReport>) -> Self {
-        let report = own.as_ref().map(NodeReport::from).unwrap_or_default();
-        Self { own: own.map(Box::new), ..Self::reported(id, run_state, report) }
+    pub fn new(id: NodeId, run_state: RunState, native: Option<OwnReport>) -> Self {
+        let report = native.as_ref().map(NodeReport::from).unwrap_or_default();
+        Self { own: native.map(Box::new), ..Self::reported(id, run_state, report) }
     }
 
     /// Returns the name of the node's role, which is `learner` for a non-voting follower.
@@ -437,7 +437,7 @@ impl NodeView {
     /// Returns the state of the Raft core, which only native nodes report.
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
-        self.own.as_ref().map(|own| &own.status)
+        self.own.as_ref().map(|report| &report.status)
     }
 
     /// Returns this leader's replication progress for a follower.

@@ -265,8 +265,8 @@ impl SessionView {
                 "fault injection is off: it requires --chaos at bootstrap and nodes with --enable-chaos".into(),
             );
         }
-        let has = self.may;
-        (access > has).then(|| format!("this console has only {has} access: attach with a token for {access}"))
+        let granted = self.may;
+        (access > granted).then(|| format!("this console has only {granted} access: attach with a token for {access}"))
     }
 }
 
@@ -323,7 +323,7 @@ impl ClusterView {
         // sample.
         let moments = &self.past.moments;
         let after = moments.partition_point(|moment| moment.at_us <= at_us);
-        let known = after.checked_sub(1).and_then(|place| moments.get(place)).filter(|_| after < moments.len());
+        let known = after.checked_sub(1).and_then(|position| moments.get(position)).filter(|_| after < moments.len());
         let (then_us, unix_us) = known.map_or((self.now_us, self.unix_us), |moment| (moment.at_us, moment.unix_us));
         let since_us = i128::from(at_us) - i128::from(then_us);
         let real_us = since_us * i128::from(self.pace.real) / i128::from(self.pace.cluster.max(1));
@@ -422,7 +422,7 @@ impl ClusterView {
         for alarm in &self.alarms {
             let is_shared = alarm.kind.excludes_node() || alarm.about != alarm.node;
             let is_same = |known: &&Alarm| {
-                known.kind == alarm.kind && (alarm.kind.stops_writes() || is_shared && known.about == alarm.about)
+                known.kind == alarm.kind && (alarm.kind.stops_writes() || (is_shared && known.about == alarm.about))
             };
             if !distinct.iter().any(is_same) {
                 distinct.push(alarm);
@@ -434,12 +434,12 @@ impl ClusterView {
     /// Counts the running nodes that recognize `leader` in its term, including the leader itself.
     #[must_use]
     pub fn believers(&self, leader: &NodeView) -> usize {
-        let believes = |node: &&NodeView| {
+        let follows = |node: &&NodeView| {
             node.is_running()
                 && node.leader == Some(leader.id)
                 && (node.term == leader.term || node.term.is_none() || leader.term.is_none())
         };
-        self.nodes.iter().filter(believes).count()
+        self.nodes.iter().filter(follows).count()
     }
 
     /// Returns the number of committed entries that a node has not applied. Returns `None` without
@@ -447,13 +447,13 @@ impl ClusterView {
     #[must_use]
     pub fn lag(&self, node: &NodeView) -> Option<u64> {
         let leader = self.leader().filter(|leader| !leader.is_stale())?;
-        let is_heard = match node.run_state {
+        let is_current = match node.run_state {
             RunState::Running => !node.is_stale(),
             // A stopped node cannot advance, so its last report is still accurate.
             RunState::Paused | RunState::Sealed | RunState::Crashed { .. } | RunState::Halted { .. } => true,
             RunState::Connecting | RunState::Starting | RunState::Unreachable { .. } => false,
         };
-        Some(leader.commit?.0.saturating_sub(node.applied.filter(|_| is_heard)?.0))
+        Some(leader.commit?.0.saturating_sub(node.applied.filter(|_| is_current)?.0))
     }
 
     /// Returns the number of running nodes.
@@ -499,22 +499,22 @@ impl Past {
     pub fn until(&self, now_us: u64) -> Self {
         let is_over = |at_us: &u64| *at_us <= now_us;
         let known = |began_us: u64| began_us <= now_us;
-        let interruption = |one: &Interruption| Interruption {
-            noticed_us: one.noticed_us.filter(is_over),
-            elected_us: one.elected_us.filter(is_over),
-            ended_us: one.ended_us.filter(is_over),
-            ..one.clone()
+        let interruption = |item: &Interruption| Interruption {
+            noticed_us: item.noticed_us.filter(is_over),
+            elected_us: item.elected_us.filter(is_over),
+            ended_us: item.ended_us.filter(is_over),
+            ..item.clone()
         };
-        let fault = |one: &PastFault| PastFault { ended_us: one.ended_us.filter(is_over), ..one.clone() };
-        let moments = self.moments.iter().chain(&self.now).take_while(|one| known(one.at_us)).copied();
+        let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
+        let moments = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
         Self {
-            leaders: self.leaders.iter().filter(|one| known(one.since_us)).copied().collect(),
-            interruptions: self.interruptions.iter().filter(|one| known(one.began_us)).map(interruption).collect(),
-            lags: self.lags.iter().filter(|one| known(one.at_us)).copied().collect(),
+            leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
+            interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
+            lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
             before: Arc::clone(&self.before),
             moments: Arc::new(moments.collect()),
             now: None,
-            faults: self.faults.iter().filter(|one| known(one.began_us)).map(fault).collect(),
+            faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
         }
     }
 }

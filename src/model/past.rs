@@ -51,7 +51,7 @@ impl PastMoment {
     /// Merges a later sample into this one.
     #[must_use]
     pub fn joined(self, later: &Self) -> Self {
-        let is_as_good = |word: VerdictWord| word <= VerdictWord::Idle;
+        let is_as_good = |status: VerdictWord| status <= VerdictWord::Idle;
         let writes = if is_as_good(self.writes) && is_as_good(later.writes) {
             later.writes.min(self.writes)
         } else {

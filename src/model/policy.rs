@@ -27,10 +27,10 @@ pub struct Policy {
 }
 
 impl Policy {
-    const FREE: Self = Self { access: Access::Viewer, armed: false };
+    const READ: Self = Self { access: Access::Viewer, armed: false };
     const WRITE: Self = Self { access: Access::Operator, armed: true };
     const FAULT: Self = Self { access: Access::Chaos, armed: true };
-    const MEND: Self = Self { access: Access::Chaos, armed: false };
+    const HEAL: Self = Self { access: Access::Chaos, armed: false };
 
     /// Whether the session currently has the required permissions.
     #[must_use]
@@ -56,7 +56,7 @@ pub const fn of(operation: &Operation) -> Policy {
         | Operation::Status
         | Operation::Why(_)
         | Operation::Disarm
-        | Operation::Quit => Policy::FREE,
+        | Operation::Quit => Policy::READ,
         Operation::Arm { access, .. } => Policy { access: *access, armed: false },
         Operation::Submit { .. } | Operation::Load { .. } | Operation::Transfer(_) | Operation::Members(_) => {
             Policy::WRITE
@@ -78,7 +78,7 @@ pub const fn of(operation: &Operation) -> Policy {
         | Operation::Unpause(_)
         | Operation::Heal
         | Operation::HealLinks(_)
-        | Operation::Resume => Policy::MEND,
+        | Operation::Resume => Policy::HEAL,
     }
 }
 
@@ -146,7 +146,7 @@ pub fn arm(
     access: Access,
     duration_ms: u64,
     reason: &str,
-    has: Access,
+    granted: Access,
     keys: ChaosKeys,
     now_ms: u64,
 ) -> Result<Armed, Forbidden> {
@@ -156,8 +156,8 @@ pub fn arm(
     if access == Access::Chaos && !keys.both() {
         return Err(Forbidden::ChaosDisabled);
     }
-    if has < access {
-        return Err(Forbidden::Access { needed: access, has });
+    if granted < access {
+        return Err(Forbidden::Access { needed: access, has: granted });
     }
     if duration_ms == 0 || duration_ms > ARM_MS_MAX {
         return Err(Forbidden::Arm("a session can be armed for at most one hour: use a time such as 15m".into()));

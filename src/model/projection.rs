@@ -16,64 +16,65 @@ use crate::transport::faults::Rules;
 /// no node, link or member, or would be refused.
 #[must_use]
 pub fn project(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
-    let mut then = changed(view, operation)?;
+    let mut projected = apply(view, operation)?;
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
-        forget_probes(&mut then, &impact::hit(view, *target));
+        forget_probes(&mut projected, &impact::target_nodes(view, *target));
     }
     // Clear pending write ages caused by injected delays, because they end when the fault is
     // healed.
     let delayed = view.faults.iter().filter(|fault| fault.disk_delay_us.is_some()).flat_map(|fault| &fault.nodes);
-    for node in then.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
+    for node in projected.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
         node.vitals.unsynced_us = None;
     }
-    Some(then)
+    Some(projected)
 }
 
-fn changed(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
-    let mut then = view.clone();
-    let change = |then: &mut ClusterView, target: Target, change: &dyn Fn(&mut NodeView)| {
-        let hit = impact::hit(view, target);
-        then.nodes.iter_mut().filter(|node| hit.contains(&node.id)).for_each(change);
+fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
+    let mut projected = view.clone();
+    let change = |projected: &mut ClusterView, target: Target, change: &dyn Fn(&mut NodeView)| {
+        let targets = impact::target_nodes(view, target);
+        projected.nodes.iter_mut().filter(|node| targets.contains(&node.id)).for_each(change);
     };
     match operation {
-        Operation::Crash(target) => change(&mut then, *target, &|node| {
+        Operation::Crash(target) => change(&mut projected, *target, &|node| {
             if !matches!(node.run_state, RunState::Halted { .. }) {
                 node.run_state = RunState::Crashed { at_us: view.real_us };
             }
         }),
-        Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut then, *target, &|node| {
+        Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
                 node.run_state = RunState::Halted { why: String::new() };
             }
         }),
-        Operation::Pause(target) => change(&mut then, *target, &|node| {
+        Operation::Pause(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
                 node.run_state = RunState::Paused;
             }
         }),
-        Operation::Unpause(target) => change(&mut then, *target, &|node| {
+        Operation::Unpause(target) => change(&mut projected, *target, &|node| {
             if node.run_state == RunState::Paused {
                 node.run_state = RunState::Running;
             }
         }),
-        Operation::Restart(target) => change(&mut then, *target, &|node| {
+        Operation::Restart(target) => change(&mut projected, *target, &|node| {
             if matches!(node.run_state, RunState::Crashed { .. } | RunState::Halted { .. }) {
-                (node.run_state, node.role, node.leader) =
-                    (RunState::Running, node.role.and(Some(Role::Follower)), None);
+                node.run_state = RunState::Running;
+                node.role = node.role.and(Some(Role::Follower));
+                node.leader = None;
             }
         }),
         Operation::SlowDisk { node, delay_us } => {
-            let nodes = impact::hit(view, *node);
-            for fault in then.faults.iter_mut().filter(|fault| fault.disk_delay_us.is_some()) {
+            let nodes = impact::target_nodes(view, *node);
+            for fault in projected.faults.iter_mut().filter(|fault| fault.disk_delay_us.is_some()) {
                 fault.nodes.retain(|node| !nodes.contains(node));
             }
             let disk_delay_us = Some(*delay_us).filter(|us| *us > 0);
-            then.faults.push(ActiveFault { nodes, disk_delay_us, ..ActiveFault::default() });
+            projected.faults.push(ActiveFault { nodes, disk_delay_us, ..ActiveFault::default() });
         }
         Operation::Isolate(_) | Operation::Partition(_) | Operation::Link { .. } => {
             let ends_cuts = matches!(operation, Operation::Partition(_));
             let new = impact::new_rules(view, operation);
-            relink(&mut then, |rules| {
+            update_link_rules(&mut projected, |rules| {
                 if ends_cuts {
                     rules.retain(|(_, rule)| *rule != CUT);
                 }
@@ -81,36 +82,36 @@ fn changed(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
             });
         }
         Operation::Heal => {
-            then.links.clear();
-            then.faults.clear();
+            projected.links.clear();
+            projected.faults.clear();
         }
-        Operation::HealLinks(links) => relink(&mut then, |rules| {
+        Operation::HealLinks(links) => update_link_rules(&mut projected, |rules| {
             rules.retain(|(one, _)| !matches!(one, Links::One { from, to } if links.covers(*from, *to)));
         }),
         Operation::Members(change) => {
             let plan = MemberPlan::of(view, change).ok()?;
-            then.nodes.retain(|node| plan.after.is_member(node.id));
-            then.nodes.extend(plan.added.map(|node| NodeView::new(node, RunState::Running, None)));
-            then.members = plan.after;
+            projected.nodes.retain(|node| plan.after.is_member(node.id));
+            projected.nodes.extend(plan.added.map(|node| NodeView::new(node, RunState::Running, None)));
+            projected.members = plan.after;
         }
         Operation::Transfer(_) => {}
         _ => return None,
     }
-    Some(then)
+    Some(projected)
 }
 
 /// Discards the link measurements of nodes that were stopped, since their silence is no link
 /// failure.
-fn forget_probes(then: &mut ClusterView, nodes: &[NodeId]) {
-    for node in &mut then.nodes {
+fn forget_probes(projected: &mut ClusterView, nodes: &[NodeId]) {
+    for node in &mut projected.nodes {
         let is_hit = nodes.contains(&node.id);
         node.surroundings.links.retain(|link| !is_hit && !nodes.contains(&link.peer));
     }
 }
 
 /// Expands the fault rules to one per directed link, and applies `change` to that list.
-fn relink(then: &mut ClusterView, change: impl FnOnce(&mut Vec<(Links, LinkRule)>)) {
-    let ids: Vec<NodeId> = then.nodes.iter().map(|node| node.id).collect();
+fn update_link_rules(projected: &mut ClusterView, change: impl FnOnce(&mut Vec<(Links, LinkRule)>)) {
+    let ids: Vec<NodeId> = projected.nodes.iter().map(|node| node.id).collect();
     let single = |rules: &[(Links, LinkRule)]| {
         let mut all = Rules::new(ids.iter().copied(), 0);
         for (links, rule) in rules {
@@ -118,8 +119,8 @@ fn relink(then: &mut ClusterView, change: impl FnOnce(&mut Vec<(Links, LinkRule)
         }
         all.list().collect::<Vec<_>>()
     };
-    let now: Vec<_> = then.links.iter().map(|state| (state.links, state.rule)).collect();
+    let now: Vec<_> = projected.links.iter().map(|state| (state.links, state.rule)).collect();
     let mut rules = single(&now);
     change(&mut rules);
-    then.links = single(&rules).into_iter().map(|(links, rule)| LinkState { links, rule }).collect();
+    projected.links = single(&rules).into_iter().map(|(links, rule)| LinkState { links, rule }).collect();
 }

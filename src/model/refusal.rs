@@ -187,14 +187,14 @@ impl From<TransferError> for Refused {
 
 impl Refused {
     #[must_use]
-    pub fn new(code: RefusalCode, why: impl Into<String>) -> Self {
-        Self { code, why: why.into() }
+    pub fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
+        Self { code, why: reason.into() }
     }
 
     /// Creates the error for an unconfirmed operation, which may or may not take effect.
     #[must_use]
-    pub fn unknown(why: impl Into<String>) -> Self {
-        Self::new(RefusalCode::TimedOut, why)
+    pub fn unknown(reason: impl Into<String>) -> Self {
+        Self::new(RefusalCode::TimedOut, reason)
     }
 
     /// Whether the operation may still take effect. Such an outcome must never be shown as

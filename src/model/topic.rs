@@ -31,7 +31,7 @@ pub enum Topic {
 }
 
 /// The topics that are selected by a single keyword.
-const WORDS: [(&str, Topic); 5] = [
+const KEYWORDS: [(&str, Topic); 5] = [
     ("reads", Topic::Reads),
     ("refusals", Topic::Refusals),
     ("elections", Topic::Elections),
@@ -43,27 +43,28 @@ impl Topic {
     /// Parses the argument of `why`, which is empty, a node, a link, `entry INDEX` or a keyword.
     pub fn parse(text: &str) -> Result<Self, ValueError> {
         let (first, rest) = split_first_word(text);
-        let wrong = || {
-            let words = WORDS.map(|(word, _)| word).join(", ");
+        let invalid = || {
+            let words = KEYWORDS.map(|(word, _)| word).join(", ");
             ValueError(format!(
                 "why takes an optional topic: a node, leader, a link (why n1>n2), an entry (why entry 132), or \
                  one of {words}"
             ))
         };
-        if let Some((_, topic)) = WORDS.iter().find(|(word, _)| first.eq_ignore_ascii_case(word) && rest.is_empty()) {
+        if let Some((_, topic)) = KEYWORDS.iter().find(|(word, _)| first.eq_ignore_ascii_case(word) && rest.is_empty())
+        {
             return Ok(*topic);
         }
         match (first.to_ascii_lowercase().as_str(), rest) {
             ("", _) | ("writes", "") => Ok(Self::Writes),
             ("leader", "") => Ok(Self::Node(Target::Leader)),
             ("entry", index) if index.bytes().all(|byte| byte.is_ascii_digit()) => {
-                index.parse().map(Index).map(Self::Entry).map_err(|_| wrong())
+                index.parse().map(Index).map(Self::Entry).map_err(|_| invalid())
             }
             (link, "") if link.contains('>') => {
-                values::link(first).map(|(from, to)| Self::Link { from, to }).map_err(|_| wrong())
+                values::link(first).map(|(from, to)| Self::Link { from, to }).map_err(|_| invalid())
             }
-            (_, "") => node(first).map(Target::Node).map(Self::Node).map_err(|_| wrong()),
-            _ => Err(wrong()),
+            (_, "") => node(first).map(Target::Node).map(Self::Node).map_err(|_| invalid()),
+            _ => Err(invalid()),
         }
     }
 }
@@ -77,7 +78,7 @@ impl fmt::Display for Topic {
             Self::Entry(index) => write!(f, "entry {index}"),
             Self::Link { from, to } => write!(f, "{from}>{to}"),
             Self::Reads | Self::Refusals | Self::Elections | Self::Failures | Self::Outage => {
-                f.write_str(WORDS.iter().find(|(_, topic)| topic == self).map_or("", |(word, _)| word))
+                f.write_str(KEYWORDS.iter().find(|(_, topic)| topic == self).map_or("", |(word, _)| word))
             }
         }
     }

@@ -22,7 +22,7 @@ pub const PACE_MAX: u32 = 1_000;
 #[error("{0}")]
 pub struct ValueError(pub String);
 
-fn wrong(read: &str, expected: &str) -> ValueError {
+fn invalid(read: &str, expected: &str) -> ValueError {
     ValueError(format!("`{}` is {expected}", Untrusted::from(read).display_max(32)))
 }
 
@@ -64,8 +64,9 @@ fn number_and_unit(text: &str) -> (&str, &str, &str) {
 }
 
 /// Parses a duration such as `1m30s` into microseconds. The units must be in descending order.
-fn sum_of_times(mut text: &str) -> Option<u64> {
-    let (mut sum, mut previous) = (0_u64, (u32::MAX, 0));
+fn compound_duration(mut text: &str) -> Option<u64> {
+    let mut sum = 0_u64;
+    let mut previous = (u32::MAX, 0);
     loop {
         let (number, unit, rest) = number_and_unit(text);
         let (places, factor) = match unit {
@@ -83,7 +84,8 @@ fn sum_of_times(mut text: &str) -> Option<u64> {
         if rest.is_empty() {
             return Some(sum);
         }
-        (text, previous) = (rest, (places, factor));
+        text = rest;
+        previous = (places, factor);
     }
 }
 
@@ -98,13 +100,13 @@ fn clock_time(text: &str) -> Option<u64> {
 /// [`DURATION_MAX_US`].
 pub fn duration(word: &str) -> Result<u64, ValueError> {
     let lower = word.trim().to_lowercase();
-    match sum_of_times(&lower).or_else(|| clock_time(&lower)) {
+    match compound_duration(&lower).or_else(|| clock_time(&lower)) {
         Some(us) if us <= DURATION_MAX_US => Ok(us),
-        Some(_) => Err(wrong(word, "too long: at most 24h")),
+        Some(_) => Err(invalid(word, "too long: at most 24h")),
         None if decimal(&lower, 6).is_some() => {
-            Err(wrong(word, "a number without a unit: write us, ms, s, m or h after it, as in 80ms"))
+            Err(invalid(word, "a number without a unit: write us, ms, s, m or h after it, as in 80ms"))
         }
-        None => Err(wrong(word, "not a duration: write 250us, 80ms, 1.5s or 2m")),
+        None => Err(invalid(word, "not a duration: write 250us, 80ms, 1.5s or 2m")),
     }
 }
 
@@ -115,12 +117,12 @@ pub fn rate(word: &str) -> Result<u32, ValueError> {
         number.strip_suffix('k').map_or_else(|| decimal(number, 0), |thousands| decimal(thousands, 3))
     });
     match number {
-        Some(0) => Err(wrong(word, "not a rate: write 1/s or more")),
+        Some(0) => Err(invalid(word, "not a rate: write 1/s or more")),
         Some(number) => match u32::try_from(number) {
             Ok(rate) if rate <= RATE_MAX => Ok(rate),
-            _ => Err(wrong(word, "too fast: at most 1000000/s")),
+            _ => Err(invalid(word, "too fast: at most 1000000/s")),
         },
-        None => Err(wrong(word, "not a rate: write a whole number per second, as in 200/s")),
+        None => Err(invalid(word, "not a rate: write a whole number per second, as in 200/s")),
     }
 }
 
@@ -138,14 +140,14 @@ pub fn size(word: &str) -> Result<u64, ValueError> {
         let places = if number.contains('.') && *bytes > 1 { 6 } else { 0 };
         u64::try_from(u128::from(decimal(number, places)?) * u128::from(*bytes) / 10_u128.pow(places)).ok()
     };
-    read().ok_or_else(|| wrong(word, "not a size: write a number and a unit, as in 200MB or 1.5GiB"))
+    read().ok_or_else(|| invalid(word, "not a size: write a number and a unit, as in 200MB or 1.5GiB"))
 }
 
 /// Parses a bandwidth such as `100kB/s` into bytes per second.
 pub fn bandwidth(word: &str) -> Result<u64, ValueError> {
     let read = word.to_ascii_lowercase().strip_suffix("/s").and_then(|bytes| size(bytes).ok());
     read.ok_or_else(|| {
-        wrong(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB")
+        invalid(word, "not a bandwidth: write a whole number of bytes per second, as in 100kB/s, with B, kB, MB or GB")
     })
 }
 
@@ -162,8 +164,8 @@ pub fn percent(word: &str) -> Result<u32, ValueError> {
     let read = word.strip_suffix('%').and_then(|number| decimal(number.trim(), 4));
     match read.map(u32::try_from) {
         Some(Ok(ppm)) if ppm <= 1_000_000 => Ok(ppm),
-        Some(_) => Err(wrong(word, "too high: at most 100%")),
-        None => Err(wrong(word, "not a percentage: write 20% or 0.5%, with at most four decimals")),
+        Some(_) => Err(invalid(word, "too high: at most 100%")),
+        None => Err(invalid(word, "not a percentage: write 20% or 0.5%, with at most four decimals")),
     }
 }
 
@@ -176,27 +178,31 @@ pub fn pace(word: &str) -> Result<(u32, u32), ValueError> {
     }
     let number = lower.strip_suffix(['x', '×']).unwrap_or(&lower);
     let read = match number.split_once('/') {
-        Some((over, under)) => decimal(over, 0).zip(decimal(under, 0)).filter(|(_, under)| *under > 0),
+        Some((numerator, denominator)) => {
+            decimal(numerator, 0).zip(decimal(denominator, 0)).filter(|(_, denominator)| *denominator > 0)
+        }
         None => decimal(number, 3).map(|thousandths| (thousandths, 1_000)),
     };
-    let Some((over, under)) = read else {
-        return Err(wrong(word, "not a pace: write 1/10, 0.5, 2 or real"));
+    let Some((numerator, denominator)) = read else {
+        return Err(invalid(word, "not a pace: write 1/10, 0.5, 2 or real"));
     };
-    if over == 0 {
-        return Err(wrong(word, "not a pace: stop the clock with `stop`, or write 1/10, 0.5, 2 or real"));
+    if numerator == 0 {
+        return Err(invalid(word, "not a pace: stop the clock with `stop`, or write 1/10, 0.5, 2 or real"));
     }
-    let (mut a, mut b) = (over, under);
+    let mut a = numerator;
+    let mut b = denominator;
     while b > 0 {
         (a, b) = (b, a % b);
     }
-    let (over, under) = (over / a, under / a);
+    let numerator = numerator / a;
+    let denominator = denominator / a;
     let max = u64::from(PACE_MAX);
-    if over > under.saturating_mul(max) || under > over.saturating_mul(max) {
-        return Err(wrong(word, "out of range: from 1/1000 to 1000"));
+    if numerator > denominator.saturating_mul(max) || denominator > numerator.saturating_mul(max) {
+        return Err(invalid(word, "out of range: from 1/1000 to 1000"));
     }
-    match (u32::try_from(over), u32::try_from(under)) {
-        (Ok(over), Ok(under)) => Ok((over, under)),
-        _ => Err(wrong(word, "too precise: write 1/10, 0.5, 2 or real")),
+    match (u32::try_from(numerator), u32::try_from(denominator)) {
+        (Ok(numerator), Ok(denominator)) => Ok((numerator, denominator)),
+        _ => Err(invalid(word, "too precise: write 1/10, 0.5, 2 or real")),
     }
 }
 
@@ -205,7 +211,7 @@ pub fn node(word: &str) -> Result<NodeId, ValueError> {
     if let Some(id) = crate::util::labels::find(word) {
         return Ok(NodeId(id));
     }
-    word.parse().map_err(|_| wrong(word, "not a node: write n1 or 1, counting from 1"))
+    word.parse().map_err(|_| invalid(word, "not a node: write n1 or 1, counting from 1"))
 }
 
 /// Parses a list of distinct nodes such as `1,2` or `n1,n2`, preserving the order.
@@ -229,11 +235,12 @@ pub fn groups(word: &str) -> Result<Vec<Vec<NodeId>>, ValueError> {
 /// Parses a link such as `n3>n2` into its sender and receiver.
 pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
     let Some((from, to)) = word.split_once('>') else {
-        return Err(wrong(word, "not a link: write n3>n2, from the sender to the receiver"));
+        return Err(invalid(word, "not a link: write n3>n2, from the sender to the receiver"));
     };
-    let (from, to) = (node(from)?, node(to)?);
+    let from = node(from)?;
+    let to = node(to)?;
     if from == to {
-        return Err(wrong(word, "a link from a node to itself: write two nodes, as in n3>n2"));
+        return Err(invalid(word, "a link from a node to itself: write two nodes, as in n3>n2"));
     }
     Ok((from, to))
 }
@@ -242,11 +249,11 @@ pub fn link(word: &str) -> Result<(NodeId, NodeId), ValueError> {
 fn list(word: &str, part: &str, all: &mut Vec<NodeId>) -> Result<(), ValueError> {
     for item in part.split(',').map(str::trim) {
         if item.is_empty() {
-            return Err(wrong(word, "missing a node: write 1,2 or 1,2/3,4,5"));
+            return Err(invalid(word, "missing a node: write 1,2 or 1,2/3,4,5"));
         }
         let node = node(item)?;
         if all.contains(&node) {
-            return Err(wrong(
+            return Err(invalid(
                 word,
                 &format!("invalid because it names {node} twice: list each node once, as in 1,2/3,4,5"),
             ));

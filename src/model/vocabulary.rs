@@ -136,7 +136,7 @@ pub(super) const VERBS: &[(&str, &str)] = &[
 ];
 
 /// Verbs known from other tools, each with the equivalent command to suggest.
-pub(super) const ELSEWHERE: &[(&str, &str)] = &[
+pub(super) const SUGGESTIONS: &[(&str, &str)] = &[
     ("put", SUBMIT),
     ("sleep", "wait converged"),
     ("write", SUBMIT),

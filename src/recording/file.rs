@@ -17,13 +17,13 @@ use crate::util::{durable, input, output};
 /// `tests/golden/recording.rtd` detects.
 pub const FORMAT: u16 = 2;
 
-const BEGINNING: &[u8] = b"raft-tui recording\n";
+const MAGIC: &[u8] = b"raft-tui recording\n";
 
 /// The marker that starts each block. Its first byte cannot start a UTF-8 character.
-const MARK: [u8; 8] = [0x8b, b'b', b'l', b'o', b'c', b'k', 0x0d, 0x0a];
+const BLOCK_MARKER: [u8; 8] = [0x8b, b'b', b'l', b'o', b'c', b'k', 0x0d, 0x0a];
 
 /// The size of a block header: the first and last timestamp, the cluster time and the length.
-const HEAD_BYTES: usize = 8 + 8 + 8 + 4;
+const BLOCK_HEADER_BYTES: usize = 8 + 8 + 8 + 4;
 
 /// An error in reading or writing a recording file.
 #[derive(Debug, thiserror::Error)]
@@ -55,19 +55,19 @@ pub struct ReadRecording {
 impl Recording {
     /// Writes the recording in its file format.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
-        out.write_all(BEGINNING)?;
+        out.write_all(MAGIC)?;
         out.write_all(&FORMAT.to_le_bytes())?;
         let program = env!("CARGO_PKG_VERSION").as_bytes();
         out.write_all(&[program.len() as u8])?;
         out.write_all(program)?;
         for block in &self.blocks {
-            let mut rest = Vec::with_capacity(HEAD_BYTES + block.packed.len());
+            let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + block.compressed.len());
             rest.extend_from_slice(&block.first_ms.to_le_bytes());
             rest.extend_from_slice(&block.last_ms.to_le_bytes());
             rest.extend_from_slice(&block.last_us.to_le_bytes());
-            rest.extend_from_slice(&(block.packed.len() as u32).to_le_bytes());
-            rest.extend_from_slice(&block.packed);
-            out.write_all(&MARK)?;
+            rest.extend_from_slice(&(block.compressed.len() as u32).to_le_bytes());
+            rest.extend_from_slice(&block.compressed);
+            out.write_all(&BLOCK_MARKER)?;
             out.write_all(&xxh3_64(&rest).to_le_bytes())?;
             out.write_all(&rest)?;
         }
@@ -90,9 +90,10 @@ impl Recording {
     /// Loads a recording from a file.
     pub fn open(path: &Path) -> Result<ReadRecording, RecordingError> {
         let io = |source| RecordingError::Io { path: path.to_owned(), source };
-        let (file, mut start) = (input::open(path).map_err(io)?, Vec::new());
-        (&file).take(BEGINNING.len() as u64).read_to_end(&mut start).map_err(io)?;
-        if start != BEGINNING {
+        let file = input::open(path).map_err(io)?;
+        let mut start = Vec::new();
+        (&file).take(MAGIC.len() as u64).read_to_end(&mut start).map_err(io)?;
+        if start != MAGIC {
             return Err(RecordingError::NoRecording { path: path.to_owned() });
         }
         Self::read(path, &input::read_rest(&file, input::RECORDING, start).map_err(io)?)
@@ -100,22 +101,23 @@ impl Recording {
 
     /// Parses a recording from `bytes`. `path` is used only in error messages.
     pub fn read(path: &Path, bytes: &[u8]) -> Result<ReadRecording, RecordingError> {
-        let none = || RecordingError::NoRecording { path: path.to_owned() };
-        let rest = bytes.strip_prefix(BEGINNING).ok_or_else(none)?;
-        let (found, rest) = rest.split_first_chunk().ok_or_else(none)?;
-        let (length, rest) = rest.split_first().ok_or_else(none)?;
-        let (program, mut rest) = rest.split_at_checked(usize::from(*length)).ok_or_else(none)?;
+        let not_recording = || RecordingError::NoRecording { path: path.to_owned() };
+        let rest = bytes.strip_prefix(MAGIC).ok_or_else(not_recording)?;
+        let (found, rest) = rest.split_first_chunk().ok_or_else(not_recording)?;
+        let (length, rest) = rest.split_first().ok_or_else(not_recording)?;
+        let (program, mut rest) = rest.split_at_checked(usize::from(*length)).ok_or_else(not_recording)?;
         let found = u16::from_le_bytes(*found);
         if !(1..=FORMAT).contains(&found) {
             let program = sanitize_str(&String::from_utf8_lossy(program));
             return Err(RecordingError::OtherFormat { path: path.to_owned(), program, found });
         }
-        let (mut recording, mut damaged_bytes) = (Recording::default(), 0);
+        let mut recording = Recording::default();
+        let mut damaged_bytes = 0;
         while !rest.is_empty() {
             let converted =
                 |(block, after)| Some((if found == 1 { format1::convert(&block).ok()? } else { block }, after));
             let Some((block, after)) = next_block(rest).and_then(converted) else {
-                let next = rest.windows(MARK.len()).skip(1).position(|bytes| bytes == MARK);
+                let next = rest.windows(BLOCK_MARKER.len()).skip(1).position(|bytes| bytes == BLOCK_MARKER);
                 let skipped = next.map_or(rest.len(), |at| at + 1);
                 damaged_bytes += skipped;
                 rest = rest.split_at(skipped).1;
@@ -138,14 +140,14 @@ impl Recording {
 
 /// Parses the block at the start of `bytes`, and returns it with the remaining bytes.
 fn next_block(bytes: &[u8]) -> Option<(Block, &[u8])> {
-    let (checksum, rest) = bytes.strip_prefix(&MARK)?.split_first_chunk()?;
+    let (checksum, rest) = bytes.strip_prefix(&BLOCK_MARKER)?.split_first_chunk()?;
     let (first_ms, after) = rest.split_first_chunk()?;
     let (last_ms, after) = after.split_first_chunk()?;
     let (last_us, after) = after.split_first_chunk()?;
     let (length, after) = after.split_first_chunk()?;
-    let (packed, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let (compressed, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
     let checked = rest.split_at(rest.len() - after.len()).0;
     let [first_ms, last_ms, last_us] = [first_ms, last_ms, last_us].map(|bytes| u64::from_le_bytes(*bytes));
-    let is_whole = xxh3_64(checked) == u64::from_le_bytes(*checksum) && first_ms <= last_ms;
-    is_whole.then(|| (Block { first_ms, last_ms, last_us, packed: packed.into() }, after))
+    let is_valid = xxh3_64(checked) == u64::from_le_bytes(*checksum) && first_ms <= last_ms;
+    is_valid.then(|| (Block { first_ms, last_ms, last_us, compressed: compressed.into() }, after))
 }

@@ -137,5 +137,5 @@ pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
         bytes.extend_from_slice(&(encoded.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&encoded);
     }
-    Ok(Block::pack(block.first_ms, block.last_ms, block.last_us, &bytes))
+    Ok(Block::compress(block.first_ms, block.last_ms, block.last_us, &bytes))
 }

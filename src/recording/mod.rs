@@ -87,7 +87,7 @@ pub struct Block {
     pub last_ms: u64,
     /// The cluster time of the latest view, or 0 if there is none.
     pub last_us: u64,
-    packed: Arc<[u8]>,
+    compressed: Arc<[u8]>,
 }
 
 /// The error for a block that cannot be decoded.
@@ -96,8 +96,8 @@ pub struct Block {
 pub struct BlockError;
 
 impl Block {
-    fn pack(first_ms: u64, last_ms: u64, last_us: u64, records: &[u8]) -> Self {
-        Self { first_ms, last_ms, last_us, packed: lz4_flex::compress_prepend_size(records).into() }
+    fn compress(first_ms: u64, last_ms: u64, last_us: u64, records: &[u8]) -> Self {
+        Self { first_ms, last_ms, last_us, compressed: lz4_flex::compress_prepend_size(records).into() }
     }
 
     /// Decompresses and decodes the block's records.
@@ -124,11 +124,11 @@ impl Block {
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, BlockError> {
-        let size = self.packed.first_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
+        let size = self.compressed.first_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
         if size > BLOCK_BYTES_MAX {
             return Err(BlockError);
         }
-        let bytes = lz4_flex::decompress_size_prepended(&self.packed).map_err(|_| BlockError)?;
+        let bytes = lz4_flex::decompress_size_prepended(&self.compressed).map_err(|_| BlockError)?;
         let mut rest = bytes.as_slice();
         let mut records = Vec::new();
         while let Some((length, after)) = rest.split_first_chunk() {
@@ -143,7 +143,7 @@ impl Block {
 /// Collects records in memory, up to a size limit.
 #[derive(Clone, Debug)]
 pub struct SessionRecorder {
-    most_bytes: usize,
+    max_bytes: usize,
     is_truncated: bool,
     ends_with_view: bool,
     /// The newest view, if [`Self::record_idle`] left it out.
@@ -157,11 +157,11 @@ pub struct SessionRecorder {
 }
 
 impl SessionRecorder {
-    /// Creates a recorder that keeps about `most_bytes` of compressed data.
+    /// Creates a recorder that keeps about `max_bytes` of compressed data.
     #[must_use]
-    pub const fn new(most_bytes: usize) -> Self {
+    pub const fn new(max_bytes: usize) -> Self {
         Self {
-            most_bytes,
+            max_bytes,
             is_truncated: false,
             ends_with_view: false,
             skipped: None,
@@ -239,12 +239,12 @@ impl SessionRecorder {
         if self.open.is_empty() {
             return;
         }
-        self.blocks.push_back(Block::pack(self.first_ms, self.last_ms, self.last_us, &self.open));
+        self.blocks.push_back(Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
         self.open.clear();
-        let mut kept: usize = self.blocks.iter().map(|block| block.packed.len()).sum();
-        while kept > self.most_bytes && self.blocks.len() > 1 {
+        let mut kept: usize = self.blocks.iter().map(|block| block.compressed.len()).sum();
+        while kept > self.max_bytes && self.blocks.len() > 1 {
             self.is_truncated = true;
-            kept -= self.blocks.pop_front().map_or(0, |block| block.packed.len());
+            kept -= self.blocks.pop_front().map_or(0, |block| block.compressed.len());
         }
     }
 
@@ -252,14 +252,16 @@ impl SessionRecorder {
     #[must_use]
     pub fn truncation_note(&self) -> Option<String> {
         let first_ms = self.blocks.front().filter(|_| self.is_truncated)?.first_ms;
-        let (limit, lost) = (units::exact_size(self.most_bytes as u64), units::seconds(first_ms * 1_000));
+        let limit = units::exact_size(self.max_bytes as u64);
+        let lost = units::seconds(first_ms * 1_000);
         Some(format!("the recording reached its limit of {limit}, so its first {lost} are missing"))
     }
 
     /// Returns a snapshot of the recording so far.
     #[must_use]
     pub fn recording(&self) -> Recording {
-        let open = (!self.open.is_empty()).then(|| Block::pack(self.first_ms, self.last_ms, self.last_us, &self.open));
+        let open =
+            (!self.open.is_empty()).then(|| Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
         Recording { blocks: self.blocks.iter().cloned().chain(open).collect() }
     }
 }

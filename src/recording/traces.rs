@@ -16,13 +16,13 @@ use crate::raft::{
 };
 
 /// The factor by which playback is slowed if the trace contains messages.
-const SLOWER: u64 = 20;
+const SLOWDOWN: u64 = 20;
 
 /// The minimum interval between two recorded views.
-const VIEW_US: u64 = 2_000;
+const VIEW_INTERVAL_US: u64 = 2_000;
 
 /// How long a message is shown after it was sent, in microseconds.
-const SEEN_US: u64 = 500_000;
+const MESSAGE_RETENTION_US: u64 = 500_000;
 
 /// Returns a key that matches a message's `send` line with its `recv` line.
 fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> String {
@@ -37,7 +37,7 @@ pub struct Traces {
 }
 
 /// A node's state, reconstructed from its trace.
-struct Traced {
+struct TracedNode {
     status: Status,
     run_state: RunState,
     sent: Vec<SentMessage>,
@@ -58,8 +58,8 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
 
     /// Attaches a safety violation to the most recently added line.
     pub fn broke(&mut self, evidence: String) {
-        if let Some((_, broke)) = self.lines.last_mut() {
-            broke.get_or_insert(evidence);
+        if let Some((_, violation)) = self.lines.last_mut() {
+            violation.get_or_insert(evidence);
         }
     }
 
@@ -77,23 +77,23 @@ if error.is_data() { String::from("a field is missing or has the wrong type; a l
                 arrivals.entry(key(message, from, to)).or_default().push(line.at_us);
             }
         }
-        let mut cluster = Cluster::new(&self.lines, arrivals, if has_messages { SLOWER } else { 1 });
-        for (line, broke) in &self.lines {
-            cluster.take(line, broke.as_ref());
+        let mut cluster = Cluster::new(&self.lines, arrivals, if has_messages { SLOWDOWN } else { 1 });
+        for (line, violation) in &self.lines {
+            cluster.apply_line(line, violation.as_ref());
         }
-        cluster.view(u64::MAX);
+        cluster.record_view(u64::MAX);
         cluster.recorder.recording()
     }
 }
 
 struct Cluster {
-    nodes: BTreeMap<NodeId, Traced>,
+    nodes: BTreeMap<NodeId, TracedNode>,
     /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
     /// The arrival times for each message key, latest first.
     arrivals: BTreeMap<String, Vec<u64>>,
     recorder: SessionRecorder,
-    slower: u64,
+    slowdown: u64,
     now_us: u64,
     viewed_us: Option<u64>,
     number: u64,
@@ -102,39 +102,46 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new(lines: &[(ReadLine, Option<String>)], arrivals: BTreeMap<String, Vec<u64>>, slower: u64) -> Self {
+    fn new(lines: &[(ReadLine, Option<String>)], arrivals: BTreeMap<String, Vec<u64>>, slowdown: u64) -> Self {
         let ids: BTreeSet<NodeId> = lines.iter().filter_map(|(line, _)| line.node.parse().ok()).collect();
         // A configuration needs a voter, so use a placeholder for an empty trace.
         let members = if ids.is_empty() { Configuration::first(1) } else { Configuration::new(ids.iter().copied()) };
-        let node = |id: NodeId| Traced { status: blank(id, &members), run_state: RunState::Starting, sent: Vec::new() };
+        let node = |id: NodeId| TracedNode {
+            status: initial_status(id, &members),
+            run_state: RunState::Starting,
+            sent: Vec::new(),
+        };
         let nodes = ids.iter().map(|id| (*id, node(*id))).collect();
-        let (leaders, recorder) = (BTreeMap::new(), SessionRecorder::new(usize::MAX));
-        Self { nodes, leaders, arrivals, recorder, slower, now_us: 0, viewed_us: None, number: 0, changed: false }
+        let leaders = BTreeMap::new();
+        let recorder = SessionRecorder::new(usize::MAX);
+        Self { nodes, leaders, arrivals, recorder, slowdown, now_us: 0, viewed_us: None, number: 0, changed: false }
     }
 
     fn at_ms(&self) -> u64 {
-        self.now_us * self.slower / 1_000
+        self.now_us * self.slowdown / 1_000
     }
 
-    fn tell(&mut self, what: ClusterEventKind) {
+    fn emit(&mut self, kind: ClusterEventKind) {
         self.number += 1;
-        let event = ClusterEvent { number: self.number, at_us: self.now_us, what };
+        let event = ClusterEvent { number: self.number, at_us: self.now_us, what: kind };
         self.recorder.record(self.at_ms(), Record::Event(event));
         self.changed = true;
     }
 
     /// Records a view if one is due before the next trace line at `next_us`.
-    fn view(&mut self, next_us: u64) {
-        let is_due = self.viewed_us.is_none_or(|viewed_us| self.now_us >= viewed_us + VIEW_US);
-        if !self.changed || next_us == self.now_us || !(is_due || next_us > self.now_us + VIEW_US) {
+    fn record_view(&mut self, next_us: u64) {
+        let is_due = self.viewed_us.is_none_or(|viewed_us| self.now_us >= viewed_us + VIEW_INTERVAL_US);
+        if !self.changed || next_us == self.now_us || !(is_due || next_us > self.now_us + VIEW_INTERVAL_US) {
             return;
         }
-        (self.changed, self.viewed_us) = (false, Some(self.now_us));
-        let (now_us, leaders) = (self.now_us, &self.leaders);
+        self.changed = false;
+        self.viewed_us = Some(self.now_us);
+        let now_us = self.now_us;
+        let leaders = &self.leaders;
         let nodes = self.nodes.iter_mut().map(|(id, node)| {
-            node.sent.retain(|message| message.sent_us + SEEN_US >= now_us);
+            node.sent.retain(|message| message.sent_us + MESSAGE_RETENTION_US >= now_us);
             node.status.leader = leaders.get(&node.status.hard_state.current_term).copied();
-            let own = OwnReport {
+            let report = OwnReport {
                 status: node.status.clone(),
                 heartbeat_ticks: 0,
                 election_timeout_ticks: 0,
@@ -143,7 +150,7 @@ impl Cluster {
                 traffic: None,
                 facts: LogFacts::default(),
             };
-            let view = NodeView::new(*id, node.run_state.clone(), Some(own));
+            let view = NodeView::new(*id, node.run_state.clone(), Some(report));
             NodeView { sent: node.sent.clone(), reported_us: now_us, ..view }
         });
         let nodes: Vec<_> = nodes.collect();
@@ -151,8 +158,8 @@ impl Cluster {
             version: self.number,
             name: "traces".into(),
             now_us,
-            real_us: now_us * self.slower,
-            pace: Pace { cluster: 1, real: self.slower as u32 },
+            real_us: now_us * self.slowdown,
+            pace: Pace { cluster: 1, real: self.slowdown as u32 },
             members: Configuration::new(nodes.iter().map(|node| node.id)),
             nodes,
             ..ClusterView::default()
@@ -160,12 +167,12 @@ impl Cluster {
         self.recorder.record(self.at_ms(), Record::View(Box::new(view)));
     }
 
-    fn take(&mut self, line: &ReadLine, broke: Option<&String>) {
+    fn apply_line(&mut self, line: &ReadLine, violation: Option<&String>) {
         let Ok(id) = line.node.parse::<NodeId>() else { return };
-        self.view(line.at_us);
+        self.record_view(line.at_us);
         self.now_us = line.at_us;
         let Some(node) = self.nodes.get_mut(&id) else { return };
-        let kind = node.take(id, line);
+        let kind = node.apply_line(id, line);
         if line.ev == "leader" {
             self.leaders.insert(node.status.hard_state.current_term, id);
         }
@@ -175,13 +182,13 @@ impl Cluster {
         }
         let event = |kind| ClusterEventKind::Node { node: id, event: Event { term, cause: Cause::Tick, kind } };
         match kind {
-            Some(Told::Event(kind)) => self.tell(event(kind)),
-            Some(Told::Ended(run_state)) => self.tell(ClusterEventKind::RunState { node: id, run_state }),
-            Some(Told::Note(note)) => self.tell(ClusterEventKind::Note { node: id, note }),
+            Some(TraceEvent::Event(kind)) => self.emit(event(kind)),
+            Some(TraceEvent::Ended(run_state)) => self.emit(ClusterEventKind::RunState { node: id, run_state }),
+            Some(TraceEvent::Note(note)) => self.emit(ClusterEventKind::Note { node: id, note }),
             None => self.changed = true,
         }
-        if let Some(evidence) = broke {
-            self.tell(event(EventKind::Violated { evidence: evidence.clone() }));
+        if let Some(evidence) = violation {
+            self.emit(event(EventKind::Violated { evidence: evidence.clone() }));
         }
     }
 
@@ -190,14 +197,14 @@ impl Cluster {
         let kind = MessageKind::ALL.into_iter().find(|kind| kind.name() == message.r#type);
         let (Some(to), Some(kind)) = (to, kind) else { return };
         let due_us = self.arrivals.get_mut(&key(message, from, to)).and_then(Vec::pop);
-        let says_yes = match message {
+        let is_success = match message {
             ReadMessage { granted: Some(granted), .. } => Some(*granted),
             ReadMessage { r#match: Some(_), .. } => Some(true),
             ReadMessage { reject: Some(_), .. } => Some(false),
             _ => None,
         };
         let index = message.entries.last().map(|(index, _)| *index).or(message.r#match).map(Index);
-        let sent = SentMessage { to, kind, is_success: says_yes, index, sent_us: line.at_us, due_us };
+        let sent = SentMessage { to, kind, is_success, index, sent_us: line.at_us, due_us };
         if let Some(node) = self.nodes.get_mut(&from) {
             node.sent.push(sent);
         }
@@ -205,13 +212,13 @@ impl Cluster {
 }
 
 /// The event that a trace line adds to the recording.
-enum Told {
+enum TraceEvent {
     Event(EventKind),
     Ended(RunState),
     Note(String),
 }
 
-fn blank(id: NodeId, members: &Configuration) -> Status {
+fn initial_status(id: NodeId, members: &Configuration) -> Status {
     Status {
         id,
         epoch: Epoch(0),
@@ -243,19 +250,21 @@ fn blank(id: NodeId, members: &Configuration) -> Status {
     }
 }
 
-impl Traced {
-    fn take(&mut self, id: NodeId, line: &ReadLine) -> Option<Told> {
+impl TracedNode {
+    fn apply_line(&mut self, id: NodeId, line: &ReadLine) -> Option<TraceEvent> {
         let status = &mut self.status;
         if Term(line.term) > status.hard_state.current_term {
             let new = HardState { current_term: Term(line.term), voted_for: None };
-            (status.hard_state, status.role) = (new, Role::Follower);
+            status.hard_state = new;
+            status.role = Role::Follower;
         }
-        let told = match line.ev.as_str() {
+        let kind = match line.ev.as_str() {
             "boot" => {
                 self.boot(line);
                 let epoch = Epoch(line.epoch);
                 let snapshot = self.status.snapshot;
-                let (last, quarantined) = (self.status.last, line.quarantined);
+                let last = self.status.last;
+                let quarantined = line.quarantined;
                 EventKind::Started { epoch, last, snapshot, quarantined }
             }
             "vote" => {
@@ -276,11 +285,11 @@ impl Traced {
                 status.role = Role::Follower;
                 EventKind::BecameFollower { leader: None }
             }
-            "crash" | "stop" => return Some(Told::Ended(self.end(line))),
-            "gap" => return Some(Told::Note(format!("{} lines of its trace are missing here", line.lost))),
-            _ => return self.log(line).map(Told::Event),
+            "crash" | "stop" => return Some(TraceEvent::Ended(self.end(line))),
+            "gap" => return Some(TraceEvent::Note(format!("{} lines of its trace are missing here", line.lost))),
+            _ => return self.log(line).map(TraceEvent::Event),
         };
-        Some(Told::Event(told))
+        Some(TraceEvent::Event(kind))
     }
 
     /// Applies a trace line that concerns the node's log.
@@ -293,7 +302,8 @@ impl Traced {
                 return None;
             }
             "truncate" => {
-                let (from, to) = (Index(line.start_index()?), status.last.index);
+                let from = Index(line.start_index()?);
+                let to = status.last.index;
                 self.truncate(from);
                 EventKind::Truncated { from, to }
             }
@@ -310,8 +320,12 @@ impl Traced {
                 return None;
             }
             "snapshot" if line.installed => {
-                (status.snapshot, status.last, status.first_index) = (entry.index, entry, entry.index.next());
-                (status.commit, status.applied, status.durable) = (entry.index, entry.index, entry.index);
+                status.snapshot = entry.index;
+                status.last = entry;
+                status.first_index = entry.index.next();
+                status.commit = entry.index;
+                status.applied = entry.index;
+                status.durable = entry.index;
                 status.terms.clear();
                 EventKind::SnapshotInstalled { last: entry }
             }
@@ -334,13 +348,16 @@ impl Traced {
         status.epoch = Epoch(line.epoch);
         status.role = Role::Follower;
         status.hard_state.voted_for = line.vote.as_deref().and_then(|vote| vote.parse().ok());
-        (status.snapshot, status.commit, status.applied) = (snapshot.index, snapshot.index, snapshot.index);
+        status.snapshot = snapshot.index;
+        status.commit = snapshot.index;
+        status.applied = snapshot.index;
         status.first_index = Index(line.first.max(1));
         status.terms =
             line.terms.iter().map(|(first, term)| TermRun { first: Index(*first), term: Term(*term) }).collect();
         let term = line.terms.last().map_or(snapshot.term.0, |(_, term)| *term);
         status.last = LogPosition::new(line.last, term);
-        (status.durable, status.quarantined) = (Index(line.last), line.quarantined);
+        status.durable = Index(line.last);
+        status.quarantined = line.quarantined;
     }
 
     fn append(&mut self, entry: LogPosition) {
@@ -365,7 +382,7 @@ impl Traced {
 
     fn end(&mut self, line: &ReadLine) -> RunState {
         self.run_state = match &line.why {
-            Some(why) => RunState::Halted { why: why.clone() },
+            Some(reason) => RunState::Halted { why: reason.clone() },
             None => RunState::Crashed { at_us: line.at_us },
         };
         self.run_state.clone()

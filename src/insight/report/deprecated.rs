@@ -63,7 +63,7 @@ impl TopLevelFields {
             pace: view.pace.to_string(),
             stopped: view.stopped,
             leader: view.leader().map(|leader| leader.id.to_string()),
-            writes: insight::explain(view).map(|why| why.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.sentence()),
             held: if session.hosting == Hosting::Attached { "live" } else { held(session.hosting) },
             mode: session.mode.name(),
             mode_left_us,
@@ -79,7 +79,7 @@ impl TopLevelFields {
             term: view.leader().and_then(|leader| leader.term).map(|term| Number(term.0)),
             members: view.nodes.len(),
             running: view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id.to_string()).collect(),
-            writes: insight::explain(view).map(|why| why.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.sentence()),
             alarms: view.alarms.iter().map(|alarm| safe(&alarm.text)).collect(),
             values_masked: view.session.values_masked,
         }

@@ -156,14 +156,14 @@ struct NodeStatus {
     database: Option<Database>,
     sources: Option<Vec<SourceReport>>,
     #[serde(flatten)]
-    own: OwnStatus,
+    own: NativeStatus,
     #[serde(flatten)]
     deprecated: Option<AnswerNodeFields>,
 }
 
 /// The fields that only native nodes report. They are `null` for other nodes.
 #[derive(Debug, Default, Serialize)]
-struct OwnStatus {
+struct NativeStatus {
     log: Option<Log>,
     durable: Option<Number>,
     snapshot: Option<Number>,
@@ -173,7 +173,8 @@ struct OwnStatus {
     dropped: Option<Drops>,
     listener: Option<Listener>,
     /// Deprecated: use `listener`.
-    door: Option<Listener>,
+    #[serde(rename = "door")]
+    deprecated_listener: Option<Listener>,
     elections: Option<Number>,
     digest: Option<String>,
 }
@@ -287,9 +288,9 @@ impl StatusDocument {
 }
 
 /// Returns the sanitized reason why a node is halted or unreachable.
-pub(super) fn why(run_state: &RunState) -> Option<String> {
+pub(super) fn run_state_reason(run_state: &RunState) -> Option<String> {
     match run_state {
-        RunState::Halted { why } | RunState::Unreachable { why, .. } => Some(safe(why)),
+        RunState::Halted { why: reason } | RunState::Unreachable { why: reason, .. } => Some(safe(reason)),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -335,7 +336,7 @@ impl ClusterStatus {
                 Verdict::Idle => Some(0.0),
                 Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => None,
             },
-            writes: insight::explain(view).map(|why| why.sentence()),
+            writes: insight::explain(view).map(|explanation| explanation.sentence()),
             mode: session.mode.name(),
             mode_left_us: match session.mode {
                 SessionMode::Armed { left_us, .. } => Some(Number(left_us)),
@@ -365,11 +366,11 @@ impl SafetyStatus {
 
 impl RuleStatus {
     fn of(line: &RuleView) -> Self {
-        let why = match &line.verdict {
+        let reason = match &line.verdict {
             SafetyVerdict::Ok => None,
-            SafetyVerdict::Violated { evidence: why, .. } | SafetyVerdict::Unknown { reason: why } => Some(safe(why)),
+            SafetyVerdict::Violated { evidence: reason, .. } | SafetyVerdict::Unknown { reason } => Some(safe(reason)),
         };
-        Self { name: line.rule.name(), verdict: line.verdict.name(), checks: Number(line.checks), why }
+        Self { name: line.rule.name(), verdict: line.verdict.name(), checks: Number(line.checks), why: reason }
     }
 }
 
@@ -403,7 +404,8 @@ impl AlarmStatus {
 impl NodeStatus {
     fn of(view: &ClusterView, node: &NodeView) -> Self {
         let text = |text: &String| (!text.is_empty()).then(|| safe(text));
-        let (reach, vitals) = (node.reach.as_ref(), &node.vitals);
+        let reach = node.reach.as_ref();
+        let vitals = &node.vitals;
         let source = |source: &SourceStatus| SourceReport {
             name: safe(&source.name),
             provides: safe(&source.provides),
@@ -417,7 +419,7 @@ impl NodeStatus {
             run_state: node.run_state.name(),
             reach: deprecated::run_state(&node.run_state),
             presence: insight::presence(view, node).name(),
-            why: why(&node.run_state),
+            why: run_state_reason(&node.run_state),
             failure: reach.and_then(|reach| reach.failure).map(ConnectFailure::name),
             seen_us: reach.and_then(|reach| reach.age_us).map(Number),
             round_trip_us: reach.and_then(|reach| reach.round_trip_us).map(Number),
@@ -447,25 +449,25 @@ impl NodeStatus {
                 left_us: database.left_us().map(Number),
             }),
             sources: vitals.polling.as_ref().map(|polling| polling.sources.iter().map(source).collect()),
-            own: node.own.as_deref().map(OwnStatus::of).unwrap_or_default(),
+            own: node.own.as_deref().map(NativeStatus::of).unwrap_or_default(),
             deprecated: None,
         }
     }
 }
 
-impl OwnStatus {
-    fn of(own: &OwnReport) -> Self {
-        let OwnReport { status, metrics, traffic, .. } = own;
+impl NativeStatus {
+    fn of(report: &OwnReport) -> Self {
+        let OwnReport { status, metrics, traffic, .. } = report;
         Self {
             log: Some(Log::of(status)),
             durable: Some(Number(status.durable.0)),
             snapshot: Some(Number(status.snapshot.0)),
             quarantined: Some(status.quarantined),
-            receiving: status.receiving.map(|(here, all)| [Number(here), Number(all)]),
+            receiving: status.receiving.map(|(received, all)| [Number(received), Number(all)]),
             messages: Some(Messages::of(metrics)),
             dropped: traffic.as_ref().map(Drops::of),
             listener: traffic.as_ref().map(Listener::of),
-            door: traffic.as_ref().map(Listener::of),
+            deprecated_listener: traffic.as_ref().map(Listener::of),
             elections: Some(Number(metrics.elections)),
             digest: Some(format!("{:032x}", status.digest.0)),
         }
@@ -504,7 +506,7 @@ impl Count {
 impl Bytes {
     fn of(node: &NodeView) -> Option<Self> {
         let peer_traffic = |peer: &PeerTraffic| peer.bytes.map(|(received, sent)| (peer.id, received, sent));
-        let streamed = node.own.iter().flat_map(|own| &own.traffic).flat_map(|traffic| &traffic.peers);
+        let streamed = node.own.iter().flat_map(|report| &report.traffic).flat_map(|traffic| &traffic.peers);
         let polled = node.vitals.traffic.iter().map(|link| (link.peer, link.received_bytes, link.sent_bytes));
         let peers: Vec<_> = streamed.filter_map(peer_traffic).chain(polled).collect();
         let sum = |of: fn(&(NodeId, u64, u64)) -> u64| Number(peers.iter().map(of).fold(0, u64::saturating_add));

@@ -3,7 +3,7 @@
 //! Every member has a row, and an unreachable member also has a note with the reason. Lines exceed
 //! [`COLUMNS`] only if the member names are too long.
 
-use super::status::why;
+use super::status::run_state_reason;
 use crate::insight::upkeep::missing_sources;
 use crate::insight::{self, Presence, Reason, presence, summary};
 use crate::model::narrate::safe;
@@ -19,24 +19,24 @@ pub const COLUMNS: usize = 78;
 /// Returns the lines of the status table: a summary, one row per node, and notes about problems.
 #[must_use]
 pub fn table(view: &ClusterView) -> Vec<String> {
-    let mut lines = wrapped(
+    let mut lines = wrap(
         "",
         &format!("{}: {}", safe(if view.name.is_empty() { &view.engine.name } else { &view.name }), summary(view)),
     );
-    lines.extend(session(view).into_iter().flat_map(|text| wrapped("", &text)));
-    lines.extend(safety(view).into_iter().flat_map(|text| wrapped("", &text)));
+    lines.extend(session_note(view).into_iter().flat_map(|text| wrap("", &text)));
+    lines.extend(safety_note(view).into_iter().flat_map(|text| wrap("", &text)));
     let heading = ["NODE", "ROLE", "TERM", "LAST", "COMMIT", "APPLIED", "LAG", "SYNC99", "SEEN"].map(str::to_owned);
     let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node))).collect();
-    lines.extend(aligned(&rows));
+    lines.extend(align(&rows));
     let mut notes: Vec<String> = view.nodes.iter().flat_map(|node| node_notes(view, node)).collect();
-    notes.extend(health(view));
+    notes.extend(health_notes(view));
     if view.members.is_joint() {
         let both = format!("voters are changing: {}; writes need a majority of both", view.members);
         let has_both = view.members.is_majority(|voter| view.node(voter).is_some_and(NodeView::is_running));
         let lost = ". Restart enough of them, with their disks; if those are lost, see docs/operating/backup.md";
         notes.push(if has_both { both } else { both + lost });
     }
-    notes.extend(held_back(view));
+    notes.extend(pending_upgrade_note(view));
     for stale in view.self_declared_leaders().iter().skip(1) {
         let term = or_dash(stale.term);
         notes.push(format!("{} still claims to be leader of term {term}: it cannot commit", stale.id));
@@ -49,12 +49,12 @@ pub fn table(view: &ClusterView) -> Vec<String> {
     }));
     notes.extend(view.load.map(|load| format!("load: {} commands per second", load.per_second)));
     notes.extend(missing_sources(view));
-    lines.extend(notes.iter().flat_map(|text| wrapped("  ", text)));
+    lines.extend(notes.iter().flat_map(|text| wrap("  ", text)));
     lines
 }
 
 /// Aligns the rows in columns. The widths are fixed unless long node names need more space.
-fn aligned(rows: &[[String; 9]]) -> Vec<String> {
+fn align(rows: &[[String; 9]]) -> Vec<String> {
     const USUAL: [usize; 9] = [4, 13, 6, 9, 9, 9, 7, 6, 6];
     let needed: [usize; 9] = std::array::from_fn(|at| rows.iter().map(|row| width(&row[at])).max().unwrap_or(0));
     let widths = if needed[0] > USUAL[0] { needed.map(|cells| cells + 1) } else { USUAL };
@@ -69,24 +69,24 @@ fn aligned(rows: &[[String; 9]]) -> Vec<String> {
 }
 
 /// Returns notes on the fault tolerance, problems and suggested next step of an attached cluster.
-fn health(view: &ClusterView) -> Vec<String> {
+fn health_notes(view: &ClusterView) -> Vec<String> {
     if view.session.hosting != Hosting::Attached {
         return Vec::new();
     }
-    let why = insight::answer(view, Topic::Writes);
+    let explanation = insight::answer(view, Topic::Writes);
     let is_good = insight::verdict(view).is_good();
     let spare = insight::tolerates(view).filter(|_| is_good).map(|spare| {
         let spare = if spare == 0 { "none".to_owned() } else { spare.to_string() };
         format!("{}; {spare} may fail", insight::membership_words(view))
     });
-    let wrong = Some(why.reason.missing_words()).filter(|words| is_good && !words.is_empty());
+    let problems = Some(explanation.reason.missing_words()).filter(|words| is_good && !words.is_empty());
     let largest =
-        view.nodes.iter().filter_map(|node| Some((node.id, node.vitals.database?))).max_by_key(|(_, it)| it.bytes);
-    let database = largest.filter(|_| !matches!(why.reason, Reason::Refuses { .. }));
+        view.nodes.iter().filter_map(|node| Some((node.id, node.vitals.database?))).max_by_key(|(_, size)| size.bytes);
+    let database = largest.filter(|_| !matches!(explanation.reason, Reason::Refuses { .. }));
     let database =
-        database.map(|(node, it)| format!("the largest database, on {node}, {}", insight::database_words(&it)));
-    let next = why.next_step.map(|next| format!("next: {next}"));
-    [spare, wrong, next, database, insight::mixed_versions(view)]
+        database.map(|(node, size)| format!("the largest database, on {node}, {}", insight::database_words(&size)));
+    let next = explanation.next_step.map(|next| format!("next: {next}"));
+    [spare, problems, next, database, insight::mixed_versions(view)]
         .into_iter()
         .flatten()
         .map(|text| safe(&text))
@@ -114,7 +114,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
 }
 
 /// Describes the clock of a local cluster, or the armed mode of an attached session.
-fn session(view: &ClusterView) -> Option<String> {
+fn session_note(view: &ClusterView) -> Option<String> {
     let hosting = view.session.hosting;
     match &view.session.mode {
         _ if hosting != Hosting::Attached => {
@@ -129,7 +129,7 @@ fn session(view: &ClusterView) -> Option<String> {
 }
 
 /// Describes the result of the safety checks, or returns `None` if there are no checks.
-fn safety(view: &ClusterView) -> Option<String> {
+fn safety_note(view: &ClusterView) -> Option<String> {
     let safety = &view.safety;
     let checks = format!(", {}", checks(safety.checks()));
     let checks =
@@ -143,18 +143,18 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     if let Presence::Silent { for_us } = presence(view, node) {
         notes.push(format!("silent: no response to its leader for {}", age(for_us)));
     }
-    if let Some(why) = why(&node.run_state) {
+    if let Some(reason) = run_state_reason(&node.run_state) {
         let address = node.reach.as_ref().map(|reach| safe(&reach.address)).filter(|address| !address.is_empty());
         let at = address.map_or_else(String::new, |address| format!(" at {address}"));
-        notes.push(format!("{}{at}: {why}", node.run_state.name()));
+        notes.push(format!("{}{at}: {reason}", node.run_state.name()));
     }
     if node.is_quarantined() {
         notes.push(
             "in quarantine: it may have lost entries, and does not campaign until a leader has repaired it".into(),
         );
     }
-    if let Some((here, all)) = node.status().and_then(|status| status.receiving) {
-        notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(here), size(all), percent(here, all)));
+    if let Some((received, all)) = node.status().and_then(|status| status.receiving) {
+        notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(received), size(all), percent(received, all)));
     }
     if let Some(age_us) = node.reach.as_ref().and_then(|reach| reach.age_us).filter(|_| node.is_stale()) {
         notes.push(format!("last report {} ago: its numbers may be out of date", age(age_us)));
@@ -163,7 +163,7 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
 }
 
 /// Describes the features that are unavailable until all members are upgraded.
-fn held_back(view: &ClusterView) -> Option<String> {
+fn pending_upgrade_note(view: &ClusterView) -> Option<String> {
     let LogVersion { version, waits_for } = view.leader()?.status()?.log_version;
     let node = waits_for.filter(|_| version < SESSIONS_SINCE)?;
     Some(format!(
@@ -185,12 +185,13 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
     if session.hosting == Hosting::InProcess || !(session.chaos_allowed || session.chaos) {
         return None;
     }
-    let of = |wanted: Option<bool>, what: &str| {
+    let list_nodes = |wanted: Option<bool>, text: &str| {
         let is = |node: &&NodeView| node.reach.as_ref().and_then(|reach| reach.chaos) == wanted;
         let nodes: Vec<_> = view.nodes.iter().filter(is).map(|node| node.id.to_string()).collect();
-        (!nodes.is_empty()).then(|| format!("{what} {}", nodes.join(" ")))
+        (!nodes.is_empty()).then(|| format!("{text} {}", nodes.join(" ")))
     };
-    let nodes = [of(Some(true), "enabled on"), of(Some(false), "disabled on"), of(None, "unknown on")];
+    let nodes =
+        [list_nodes(Some(true), "enabled on"), list_nodes(Some(false), "disabled on"), list_nodes(None, "unknown on")];
     let nodes: Vec<_> = nodes.into_iter().flatten().collect();
     let faults = match view.faults.len() {
         0 => "no faults".to_owned(),
@@ -200,7 +201,7 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
 }
 
 /// Wraps text at [`COLUMNS`] and indents the continuation lines.
-fn wrapped(indent: &str, text: &str) -> Vec<String> {
+fn wrap(indent: &str, text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = indent.to_owned();
     for word in text.split_whitespace() {

@@ -42,20 +42,22 @@ impl WhyDocument {
 
     /// The document for an explanation, with `prefix` before its text.
     #[must_use]
-    pub fn new(view: &ClusterView, topic: Topic, why: &Explanation, prefix: &str) -> Self {
-        let missing = why.reason.missing().iter();
-        let command = why.next_step.as_ref().and_then(|next| next.command.clone());
+    pub fn new(view: &ClusterView, topic: Topic, explanation: &Explanation, prefix: &str) -> Self {
+        let missing = explanation.reason.missing().iter();
+        let command = explanation.next_step.as_ref().and_then(|next| next.command.clone());
         Self {
             version: VERSION,
             about: topic.to_string(),
             verdict: insight::verdict(view).name(),
-            reason: why.reason.name(),
-            text: safe(&format!("{prefix}{}", why.reason)),
-            remedy: why.remedy_line().or_else(|| command.clone().filter(|line| grammar::parse(line).is_ok())),
-            next_step: why.next_step.as_ref().map(|next| next.text.clone()),
-            command: why.remedy_line().or(command),
-            evidence: why.evidence.clone(),
-            missing: missing.map(|(node, hold)| MissingNode { node: node.to_string(), why: hold.name() }).collect(),
+            reason: explanation.reason.name(),
+            text: safe(&format!("{prefix}{}", explanation.reason)),
+            remedy: explanation.remedy_line().or_else(|| command.clone().filter(|line| grammar::parse(line).is_ok())),
+            next_step: explanation.next_step.as_ref().map(|next| next.text.clone()),
+            command: explanation.remedy_line().or(command),
+            evidence: explanation.evidence.clone(),
+            missing: missing
+                .map(|(node, problem)| MissingNode { node: node.to_string(), why: problem.name() })
+                .collect(),
         }
     }
 }

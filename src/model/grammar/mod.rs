@@ -17,7 +17,7 @@ use super::operation::{
 use super::target::Target;
 use super::topic::Topic;
 use super::values::{self, ValueError, did_you_mean, print_chance};
-use super::vocabulary::{ELSEWHERE, EXAMPLES, HELP, READ, SUBMIT, VERBS};
+use super::vocabulary::{EXAMPLES, HELP, READ, SUBMIT, SUGGESTIONS, VERBS};
 use crate::machine::{self, CommandSet};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::transport::address::{self, Purpose};
@@ -96,80 +96,81 @@ impl Grammar {
     pub fn read_line(self, line: &str) -> Result<Option<Operation>, GrammarError> {
         let trimmed = line.trim();
         if trimmed.starts_with('#') && trimmed.contains('\r') {
-            let sentence =
+            let message =
                 "a carriage return hides commands in this comment: save the file with LF or CRLF line endings";
-            return Err(GrammarError { sentence: sentence.to_owned(), at: 0 });
+            return Err(GrammarError { sentence: message.to_owned(), at: 0 });
         }
         if trimmed.is_empty() || trimmed.starts_with('#') { Ok(None) } else { self.parse(line).map(Some) }
     }
 
     pub fn parse(self, line: &str) -> Result<Operation, GrammarError> {
-        let mut words = Words { grammar: self, line, rest: line, example: "status" };
-        let Some(verb) = words.next() else {
-            return Err(words.missing("a command"));
+        let mut parser = Parser { grammar: self, line, rest: line, example: "status" };
+        let Some(verb) = parser.next() else {
+            return Err(parser.missing("a command"));
         };
         let lower = verb.to_ascii_lowercase();
         let Some((name, example)) = VERBS.iter().find(|(name, _)| *name == lower) else {
-            return Err(words.no_such_command(verb, &lower));
+            return Err(parser.no_such_command(verb, &lower));
         };
-        words.example = example;
+        parser.example = example;
         let operation = match *name {
-            SUBMIT => words.submit()?,
-            READ => words.read()?,
-            "crash" => Operation::Crash(words.target("a node, leader or all")?),
-            "restart" => Operation::Restart(words.restart_target()?),
-            "pause" => Operation::Pause(words.target("a node, leader or all")?),
-            "unpause" => Operation::Unpause(words.restart_target()?),
-            "isolate" => Operation::Isolate(words.target("a node, leader or all")?),
-            "partition" => Operation::Partition(words.groups()?),
+            SUBMIT => parser.submit()?,
+            READ => parser.read()?,
+            "crash" => Operation::Crash(parser.target("a node, leader or all")?),
+            "restart" => Operation::Restart(parser.restart_target()?),
+            "pause" => Operation::Pause(parser.target("a node, leader or all")?),
+            "unpause" => Operation::Unpause(parser.restart_target()?),
+            "isolate" => Operation::Isolate(parser.target("a node, leader or all")?),
+            "partition" => Operation::Partition(parser.groups()?),
             "cut" => {
-                let links = words.links()?;
-                Operation::Link { links, rule: LinkRule::Cut { kind: words.kind()? } }
+                let links = parser.links()?;
+                Operation::Link { links, rule: LinkRule::Cut { kind: parser.kind()? } }
             }
-            "delay" => words.delay()?,
-            "loss" => words.by_chance(|per_million| LinkRule::Loss { per_million })?,
-            "duplicate" => words.by_chance(|per_million| LinkRule::Duplicate { per_million })?,
-            "reorder" => words.by_chance(|per_million| LinkRule::Reorder { per_million })?,
-            "corrupt" => words.by_chance(|per_million| LinkRule::Corrupt { per_million })?,
+            "delay" => parser.delay()?,
+            "loss" => parser.random_fault(|per_million| LinkRule::Loss { per_million })?,
+            "duplicate" => parser.random_fault(|per_million| LinkRule::Duplicate { per_million })?,
+            "reorder" => parser.random_fault(|per_million| LinkRule::Reorder { per_million })?,
+            "corrupt" => parser.random_fault(|per_million| LinkRule::Corrupt { per_million })?,
             "bandwidth" => {
-                let (links, expected) = (words.links()?, "bytes per second");
-                let bytes_per_second = words.value(expected, values::bandwidth)?;
+                let links = parser.links()?;
+                let expected = "bytes per second";
+                let bytes_per_second = parser.value(expected, values::bandwidth)?;
                 Operation::Link { links, rule: LinkRule::Bandwidth { bytes_per_second } }
             }
-            "heal" if words.is_empty() => Operation::Heal,
-            "heal" => match words.links()? {
+            "heal" if parser.is_empty() => Operation::Heal,
+            "heal" => match parser.links()? {
                 Links::All => Operation::Heal,
                 links => Operation::HealLinks(links),
             },
             "slow-disk" => {
-                let node = words.target("a node, leader or all")?;
-                Operation::SlowDisk { node, delay_us: words.time("the extra time for each write")? }
+                let node = parser.target("a node, leader or all")?;
+                Operation::SlowDisk { node, delay_us: parser.time("the extra time for each write")? }
             }
-            "stall-disk" => Operation::SlowDisk { node: words.target("a node, leader or all")?, delay_us: STALLED_US },
-            "fill-disk" => Operation::FillDisk(words.target("a node, leader or all")?),
-            "fail-disk" => Operation::FailDisk(words.target("a node, leader or all")?),
+            "stall-disk" => Operation::SlowDisk { node: parser.target("a node, leader or all")?, delay_us: STALLED_US },
+            "fill-disk" => Operation::FillDisk(parser.target("a node, leader or all")?),
+            "fail-disk" => Operation::FailDisk(parser.target("a node, leader or all")?),
             "skew-clock" => {
-                let (node, Pace { cluster: own, real: cluster }) =
-                    (words.target("a node, leader or all")?, words.pace()?);
-                Operation::SkewClock { node, rate: ClockRate { own, cluster } }
+                let node = parser.target("a node, leader or all")?;
+                let Pace { cluster: local, real: cluster } = parser.pace()?;
+                Operation::SkewClock { node, rate: ClockRate { own: local, cluster } }
             }
-            "flip-byte" => Operation::FlipByte { node: words.node("a stopped node")?, file: words.file()? },
-            "transfer" => Operation::Transfer(Some(words.node("the new leader")?)),
+            "flip-byte" => Operation::FlipByte { node: parser.node("a stopped node")?, file: parser.file()? },
+            "transfer" => Operation::Transfer(Some(parser.node("the new leader")?)),
             "step-down" => Operation::Transfer(None),
-            "member" => Operation::Members(words.member()?),
-            "load" => words.load()?,
-            "wait" => words.wait()?,
+            "member" => Operation::Members(parser.member()?),
+            "load" => parser.load()?,
+            "wait" => parser.wait()?,
             "status" => Operation::Status,
-            "why" => Operation::Why(words.topic()?),
+            "why" => Operation::Why(parser.topic()?),
             "stop" => Operation::Stop,
             "resume" => Operation::Resume,
-            "pace" => Operation::Pace(words.pace()?),
-            "arm" => words.arm()?,
+            "pace" => Operation::Pace(parser.pace()?),
+            "arm" => parser.arm()?,
             "disarm" => Operation::Disarm,
             "quit" => Operation::Quit,
-            name => Operation::Simulation(words.simulation(name)?),
+            name => Operation::Simulation(parser.simulation(name)?),
         };
-        words.end()?;
+        parser.end()?;
         Ok(operation)
     }
 
@@ -179,11 +180,11 @@ impl Grammar {
     pub fn print(self, operation: &Operation) -> String {
         match operation {
             Operation::Submit { command, via } => {
-                format!("submit {}{}", via_words(*via), self.commands.describe_command(command))
+                format!("submit {}{}", via_prefix(*via), self.commands.describe_command(command))
             }
             Operation::Read { query, via, level } => {
                 let level = if *level == Level::Linearizable { String::new() } else { format!("{} ", level.name()) };
-                format!("read {level}{}{}", via_words(*via), self.commands.describe_query(query))
+                format!("read {level}{}{}", via_prefix(*via), self.commands.describe_query(query))
             }
             Operation::Crash(target) => format!("crash {target}"),
             Operation::Restart(target) => format!("restart {target}"),
@@ -221,8 +222,8 @@ impl Grammar {
             Operation::FlipByte { node, file } => format!("flip-byte {node} {}", file.name()),
             Operation::Pace(Pace { cluster, real }) => format!("pace {}", print_pace(*cluster, *real)),
             Operation::Arm { access, duration_us, reason } => {
-                let what = if *access == Access::Chaos { "drill" } else { "operate" };
-                format!("arm {what} {} {}", exact_duration(*duration_us), sanitize_str(reason)).trim_end().to_owned()
+                let text = if *access == Access::Chaos { "drill" } else { "operate" };
+                format!("arm {text} {} {}", exact_duration(*duration_us), sanitize_str(reason)).trim_end().to_owned()
             }
             Operation::Disarm => "disarm".into(),
             Operation::Simulation(operation) => operation.to_string(),
@@ -253,15 +254,15 @@ impl Grammar {
     }
 }
 
-fn via_words(via: Option<NodeId>) -> String {
+fn via_prefix(via: Option<NodeId>) -> String {
     via.map(|node| format!("via {node} ")).unwrap_or_default()
 }
 
-fn print_pace(over: u32, under: u32) -> String {
-    match (over, under) {
+fn print_pace(numerator: u32, denominator: u32) -> String {
+    match (numerator, denominator) {
         (1, 1) => "real".to_owned(),
-        (_, 1) => over.to_string(),
-        _ => format!("{over}/{under}"),
+        (_, 1) => numerator.to_string(),
+        _ => format!("{numerator}/{denominator}"),
     }
 }
 
@@ -284,14 +285,14 @@ fn print_rule(links: Links, rule: LinkRule) -> String {
 }
 
 /// A parser that consumes one line word by word.
-struct Words<'a> {
+struct Parser<'a> {
     grammar: Grammar,
     line: &'a str,
     rest: &'a str,
     example: &'static str,
 }
 
-impl<'a> Words<'a> {
+impl<'a> Parser<'a> {
     fn next(&mut self) -> Option<&'a str> {
         let rest = self.rest.trim_start();
         let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
@@ -310,15 +311,15 @@ impl<'a> Words<'a> {
 
     /// Consumes the next word if it equals `wanted`, ignoring case.
     fn take(&mut self, wanted: &str) -> bool {
-        let is_it = self.peek().is_some_and(|word| word.eq_ignore_ascii_case(wanted));
-        if is_it {
+        let is_match = self.peek().is_some_and(|word| word.eq_ignore_ascii_case(wanted));
+        if is_match {
             self.next();
         }
-        is_it
+        is_match
     }
 
     /// Consumes the next word, or returns an error that names the `expected` argument.
-    fn need(&mut self, expected: &str) -> Result<&'a str, GrammarError> {
+    fn require(&mut self, expected: &str) -> Result<&'a str, GrammarError> {
         self.next().ok_or_else(|| self.missing(expected))
     }
 
@@ -333,45 +334,47 @@ impl<'a> Words<'a> {
     }
 
     fn missing(&self, expected: &str) -> GrammarError {
-        let (line, example) = (self.line.trim(), self.grammar.example(self.example));
-        let sentence = if line.is_empty() {
+        let line = self.line.trim();
+        let example = self.grammar.example(self.example);
+        let message = if line.is_empty() {
             format!("the line is empty: expected {expected}, for example `{example}`")
         } else {
             let line = sanitize_str(line);
             format!("missing argument after `{line}`: expected {expected}, for example `{example}`")
         };
-        GrammarError { sentence, at: self.line.len() }
+        GrammarError { sentence: message, at: self.line.len() }
     }
 
     /// Builds the error for an unexpected `word` that was just consumed.
-    fn wrong(&self, word: &str, expected: &str) -> GrammarError {
-        let (shown, example) = (sanitize_str(word), self.grammar.example(self.example));
-        self.about(word, format!("`{shown}`: expected {expected}, for example `{example}`"))
+    fn unexpected(&self, word: &str, expected: &str) -> GrammarError {
+        let shown = sanitize_str(word);
+        let example = self.grammar.example(self.example);
+        self.error_at(word, format!("`{shown}`: expected {expected}, for example `{example}`"))
     }
 
     /// Builds the error for an invalid value in the `word` that was just consumed.
-    fn not_that(&self, word: &str, error: &ValueError) -> GrammarError {
-        self.about(word, error.to_string())
+    fn invalid_value(&self, word: &str, error: &ValueError) -> GrammarError {
+        self.error_at(word, error.to_string())
     }
 
-    fn about(&self, word: &str, sentence: String) -> GrammarError {
-        GrammarError { sentence, at: self.line.len().saturating_sub(self.rest.len() + word.len()) }
+    fn error_at(&self, word: &str, message: String) -> GrammarError {
+        GrammarError { sentence: message, at: self.line.len().saturating_sub(self.rest.len() + word.len()) }
     }
 
     fn no_such_command(&self, verb: &str, lower: &str) -> GrammarError {
         let at = self.line.len().saturating_sub(self.rest.len() + verb.len());
         let verb = sanitize_str(verb);
         let names: Vec<_> = VERBS.iter().map(|(name, _)| *name).collect();
-        let elsewhere = ELSEWHERE.iter().find(|(word, _)| *word == lower);
-        let here = elsewhere.map(|(_, example)| self.grammar.example(example).into_owned());
-        let sentence = if let Some(here) = here.or_else(|| self.grammar.without_verb(lower)) {
-            format!("`{verb}` is not a command here: write `{here}`")
+        let known_verb = SUGGESTIONS.iter().find(|(word, _)| *word == lower);
+        let suggestion = known_verb.map(|(_, example)| self.grammar.example(example).into_owned());
+        let message = if let Some(suggestion) = suggestion.or_else(|| self.grammar.without_verb(lower)) {
+            format!("`{verb}` is not a command here: write `{suggestion}`")
         } else if let Some(name) = did_you_mean(lower, &names) {
             format!("`{verb}` is not a command: did you mean `{name}`?")
         } else {
             format!("`{verb}` is not a command: expected one of {}", names.join(", "))
         };
-        GrammarError { sentence, at }
+        GrammarError { sentence: message, at }
     }
 
     fn via(&mut self) -> Result<Option<NodeId>, GrammarError> {
@@ -379,7 +382,7 @@ impl<'a> Words<'a> {
     }
 
     /// Consumes the rest of the line for the state machine to parse. Also returns its byte offset.
-    fn machine(&mut self, expected: &str) -> Result<(&'a str, usize), GrammarError> {
+    fn rest_of_line(&mut self, expected: &str) -> Result<(&'a str, usize), GrammarError> {
         if self.is_empty() {
             return Err(self.missing(expected));
         }
@@ -390,9 +393,9 @@ impl<'a> Words<'a> {
 
     fn submit(&mut self) -> Result<Operation, GrammarError> {
         let via = self.via()?;
-        let (text, at) = self.machine("a state machine command")?;
+        let (text, at) = self.rest_of_line("a state machine command")?;
         let command = self.grammar.commands.parse_command(text);
-        let command = command.map_err(|sentence| GrammarError { sentence, at })?;
+        let command = command.map_err(|message| GrammarError { sentence: message, at })?;
         Ok(Operation::Submit { command, via })
     }
 
@@ -402,18 +405,19 @@ impl<'a> Words<'a> {
         let named = [Level::Local, Level::Lease].into_iter().find(|level| !is_query && self.take(level.name()));
         let level = named.unwrap_or_default();
         let via = self.via()?;
-        let (text, at) = self.machine("a state machine query")?;
-        let query = self.grammar.commands.parse_query(text).map_err(|sentence| GrammarError { sentence, at })?;
+        let (text, at) = self.rest_of_line("a state machine query")?;
+        let query =
+            self.grammar.commands.parse_query(text).map_err(|message| GrammarError { sentence: message, at })?;
         Ok(Operation::Read { query, via, level })
     }
 
     /// Consumes the next word and parses it with `read`.
     fn value<T>(&mut self, expected: &str, read: impl Fn(&str) -> Result<T, ValueError>) -> Result<T, GrammarError> {
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         read(word).or_else(|error| {
             // The unit may be a separate word, as in `500 ms`.
             let (unit, rest) = values::split_first_word(self.rest);
-            let value = read(&format!("{word} {unit}")).map_err(|_| self.not_that(word, &error))?;
+            let value = read(&format!("{word} {unit}")).map_err(|_| self.invalid_value(word, &error))?;
             self.rest = rest;
             Ok(value)
         })
@@ -424,13 +428,13 @@ impl<'a> Words<'a> {
     }
 
     fn target(&mut self, expected: &str) -> Result<Target, GrammarError> {
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         if word.eq_ignore_ascii_case("leader") {
             Ok(Target::Leader)
         } else if word.eq_ignore_ascii_case("all") {
             Ok(Target::All)
         } else {
-            word.parse().map(Target::Node).map_err(|_| self.wrong(word, expected))
+            word.parse().map(Target::Node).map_err(|_| self.unexpected(word, expected))
         }
     }
 
@@ -438,7 +442,7 @@ impl<'a> Words<'a> {
         let expected = "a node or all";
         match self.target(expected)? {
             // A leader is running, so there is nothing to restart.
-            Target::Leader => Err(self.wrong("leader", expected)),
+            Target::Leader => Err(self.unexpected("leader", expected)),
             target @ (Target::Node(_) | Target::All) => Ok(target),
         }
     }
@@ -451,14 +455,14 @@ impl<'a> Words<'a> {
             return Err(self.missing("groups of nodes, `,` within a group and `/` between groups"));
         }
         self.rest = after;
-        let mut close = String::new();
+        let mut joined = String::new();
         for word in all.split_whitespace() {
-            if !close.is_empty() && !close.ends_with([',', '/']) && !word.starts_with([',', '/']) {
-                close.push(' ');
+            if !joined.is_empty() && !joined.ends_with([',', '/']) && !word.starts_with([',', '/']) {
+                joined.push(' ');
             }
-            close.push_str(word);
+            joined.push_str(word);
         }
-        values::groups(&close).map_err(|error| self.not_that(all, &error))
+        values::groups(&joined).map_err(|error| self.invalid_value(all, &error))
     }
 
     fn links(&mut self) -> Result<Links, GrammarError> {
@@ -481,7 +485,7 @@ impl<'a> Words<'a> {
         let Some(word) = self.next() else { return Ok(None) };
         let names = MessageKind::ALL.map(MessageKind::name);
         let Some((key, name)) = word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("type")) else {
-            return Err(self.wrong(word, "the end of the line, or a message type such as type=RequestVoteReply"));
+            return Err(self.unexpected(word, "the end of the line, or a message type such as type=RequestVoteReply"));
         };
         if let Some(kind) = MessageKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name)) {
             return Ok(Some(kind));
@@ -490,7 +494,7 @@ impl<'a> Words<'a> {
             Some(close) => format!("a message after {key}=, perhaps {close}"),
             None => format!("a message after {key}=: one of {}", names.join(", ")),
         };
-        Err(self.wrong(word, &expected))
+        Err(self.unexpected(word, &expected))
     }
 
     fn delay(&mut self) -> Result<Operation, GrammarError> {
@@ -522,7 +526,7 @@ impl<'a> Words<'a> {
             return Ok(MemberOperation::Forced(Box::new(self.member()?)));
         }
         let expected = "add, promote, demote, remove, replace or move";
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         Ok(match word.to_ascii_lowercase().as_str() {
             "add" => {
                 let node = self.node("the new node")?;
@@ -535,7 +539,8 @@ impl<'a> Words<'a> {
             "remove" => MemberOperation::Remove(self.node("the node")?),
             "replace" => {
                 self.example = "member replace n2 n6";
-                let (old, new) = (self.node("the node to remove")?, self.node("the node to add")?);
+                let old = self.node("the node to remove")?;
+                let new = self.node("the node to add")?;
                 let address = if self.is_empty() { None } else { Some(self.address()?) };
                 MemberOperation::Replace { old, new, address }
             }
@@ -543,16 +548,16 @@ impl<'a> Words<'a> {
                 self.example = "member move n2 10.0.0.2:7001";
                 MemberOperation::Move { node: self.node("the node")?, address: self.address()? }
             }
-            _ => return Err(self.wrong(word, expected)),
+            _ => return Err(self.unexpected(word, expected)),
         })
     }
 
     fn address(&mut self) -> Result<String, GrammarError> {
         let expected = "an address such as 10.0.0.6:7001";
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         match address::check(word, Purpose::Advertise) {
             Ok(()) => Ok(word.to_owned()),
-            Err(error) => Err(GrammarError { sentence: error.to_string(), ..self.wrong(word, expected) }),
+            Err(error) => Err(GrammarError { sentence: error.to_string(), ..self.unexpected(word, expected) }),
         }
     }
 
@@ -567,31 +572,31 @@ impl<'a> Words<'a> {
 
     fn wait(&mut self) -> Result<Operation, GrammarError> {
         let expected = "leader, converged, applied NODE INDEX, or down NODE";
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         let condition = match word.to_ascii_lowercase().as_str() {
             "leader" => Condition::Leader,
             "converged" => Condition::Converged,
             "applied" => {
                 self.example = "wait applied n3 120";
                 let node = self.node("a node")?;
-                let index = self.need("a log index")?;
+                let index = self.require("a log index")?;
                 let digits = index.bytes().all(|byte| byte.is_ascii_digit()).then_some(index);
                 let number = digits.and_then(|digits| digits.parse().ok());
-                let index = number.ok_or_else(|| self.wrong(index, "a log index"))?;
+                let index = number.ok_or_else(|| self.unexpected(index, "a log index"))?;
                 Condition::Applied { node, index: Index(index) }
             }
             "down" => {
                 self.example = "wait down n2";
                 Condition::Down(self.node("a node")?)
             }
-            _ => return Err(self.wrong(word, expected)),
+            _ => return Err(self.unexpected(word, expected)),
         };
         let timeout_us = match self.next() {
             None => WAIT_TIMEOUT_US,
             Some(word) if word.eq_ignore_ascii_case("timeout") => self.time("a duration")?,
             Some(word) => {
                 self.example = "wait converged timeout 10s";
-                return Err(self.wrong(word, "the end of the line, or timeout and a duration"));
+                return Err(self.unexpected(word, "the end of the line, or timeout and a duration"));
             }
         };
         Ok(Operation::Wait { condition, timeout_us })
@@ -599,16 +604,16 @@ impl<'a> Words<'a> {
 
     fn topic(&mut self) -> Result<Topic, GrammarError> {
         let rest = std::mem::take(&mut self.rest).trim();
-        Topic::parse(rest).map_err(|error| self.not_that(rest, &error))
+        Topic::parse(rest).map_err(|error| self.invalid_value(rest, &error))
     }
 
     fn arm(&mut self) -> Result<Operation, GrammarError> {
         let expected = "operate, or drill to inject faults too";
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         let access = match word.to_ascii_lowercase().as_str() {
             "operate" => Access::Operator,
             "drill" => Access::Chaos,
-            _ => return Err(self.wrong(word, expected)),
+            _ => return Err(self.unexpected(word, expected)),
         };
         let is_time = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
         let duration_us = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { ARM_US };
@@ -618,17 +623,17 @@ impl<'a> Words<'a> {
     }
 
     /// Parses the links and the probability of a random network fault.
-    fn by_chance(&mut self, rule: impl FnOnce(u32) -> LinkRule) -> Result<Operation, GrammarError> {
+    fn random_fault(&mut self, rule: impl FnOnce(u32) -> LinkRule) -> Result<Operation, GrammarError> {
         let links = self.links()?;
         Ok(Operation::Link { links, rule: rule(self.chance()?) })
     }
 
     fn file(&mut self) -> Result<StoredFile, GrammarError> {
         let expected = "log or snapshot";
-        let word = self.need(expected)?;
+        let word = self.require(expected)?;
         let named =
             [StoredFile::Log, StoredFile::Snapshot].into_iter().find(|file| word.eq_ignore_ascii_case(file.name()));
-        named.ok_or_else(|| self.wrong(word, expected))
+        named.ok_or_else(|| self.unexpected(word, expected))
     }
 
     fn pace(&mut self) -> Result<Pace, GrammarError> {

@@ -1,6 +1,6 @@
 //! Parses the operations that only simulated clusters support.
 
-use super::{GrammarError, Words};
+use super::{GrammarError, Parser};
 use crate::model::simulation::{Breakpoint, Release, SimulationOperation};
 use crate::model::values::{self, ValueError};
 use crate::raft::{MessageKind, Role};
@@ -12,7 +12,7 @@ const NAME_MAX: usize = 24;
 const BREAKPOINTS: &str =
     "leaders>1, term>=9, commit>=20, n3 becomes candidate, message n2>n4 type=RequestVote, violation, or off";
 
-impl Words<'_> {
+impl Parser<'_> {
     pub(super) fn simulation(&mut self, verb: &str) -> Result<SimulationOperation, GrammarError> {
         Ok(match verb {
             "step" => SimulationOperation::Step,
@@ -29,8 +29,8 @@ impl Words<'_> {
             "campaign" => SimulationOperation::Campaign(self.node("a node")?),
             "crash-after" => {
                 let node = self.node("a node")?;
-                let word = self.need("a number of effects")?;
-                let effects = word.parse().map_err(|_| self.wrong(word, "a number of effects"))?;
+                let word = self.require("a number of effects")?;
+                let effects = word.parse().map_err(|_| self.unexpected(word, "a number of effects"))?;
                 SimulationOperation::CrashAfter { node, effects }
             }
             "hold" => SimulationOperation::Hold(self.messages()?),
@@ -39,7 +39,7 @@ impl Words<'_> {
                 SimulationOperation::Release(match word.to_ascii_lowercase().as_str() {
                     "drop" => Release::Drop,
                     "twice" => Release::Twice,
-                    _ => return Err(self.wrong(word, "drop, twice or the end of the line")),
+                    _ => return Err(self.unexpected(word, "drop, twice or the end of the line")),
                 })
             }
             // This arm is reached only if a verb in `VERBS` has no parser.
@@ -57,7 +57,7 @@ impl Words<'_> {
         let Some(word) = self.next() else { return Ok(None) };
         let is_plain = word.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
         if !is_plain || word.len() > NAME_MAX {
-            return Err(self.wrong(word, "the name of a branch: letters, digits and -"));
+            return Err(self.unexpected(word, "the name of a branch: letters, digits and -"));
         }
         Ok(Some(word.to_owned()))
     }
@@ -76,19 +76,19 @@ impl Words<'_> {
         if text.is_empty() {
             return Err(self.missing(BREAKPOINTS));
         }
-        let read = breakpoint(text).map_err(|error| self.not_that(text, &error))?;
+        let read = breakpoint(text).map_err(|error| self.invalid_value(text, &error))?;
         Ok(SimulationOperation::Break(Some(read)))
     }
 }
 
 fn breakpoint(text: &str) -> Result<Breakpoint, ValueError> {
-    let wrong = || ValueError(format!("a breakpoint is one of {BREAKPOINTS}"));
+    let invalid = || ValueError(format!("a breakpoint is one of {BREAKPOINTS}"));
     let words: Vec<_> = text.split_whitespace().collect();
     if let [node, becomes, role] = words.as_slice()
         && becomes.eq_ignore_ascii_case("becomes")
     {
         let roles = [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader];
-        let role = roles.into_iter().find(|known| known.name().eq_ignore_ascii_case(role)).ok_or_else(wrong)?;
+        let role = roles.into_iter().find(|known| known.name().eq_ignore_ascii_case(role)).ok_or_else(invalid)?;
         return Ok(Breakpoint::Becomes { node: values::node(node)?, role });
     }
     let text = words.concat().to_ascii_lowercase();
@@ -97,5 +97,5 @@ fn breakpoint(text: &str) -> Result<Breakpoint, ValueError> {
         .map(Breakpoint::LeadersOver)
         .or_else(|| number("term>=").map(Breakpoint::Term))
         .or_else(|| number("commit>=").map(Breakpoint::Commit))
-        .ok_or_else(wrong)
+        .ok_or_else(invalid)
 }

@@ -13,11 +13,11 @@ const N3: NodeId = NodeId(3);
 const N5: NodeId = NodeId(5);
 
 fn command(line: &str) -> Bytes {
-    kv::parse_command(line).expect("a command")
+    kv::parse_command(line).expect("the command should parse")
 }
 
 fn query(line: &str) -> Bytes {
-    kv::parse_query(line).expect("a query")
+    kv::parse_query(line).expect("the query should parse")
 }
 
 fn wait(condition: Condition) -> Operation {
@@ -33,7 +33,7 @@ const fn delay(delay_us: u64, jitter_us: u64) -> LinkRule {
 }
 
 #[test]
-fn every_line_that_is_promised_is_understood() {
+fn parses_documented_operations() {
     let one = Links::One { from: N3, to: N2 };
     let table = [
         ("wait leader", wait(Condition::Leader)),
@@ -113,7 +113,7 @@ fn check_errors(table: &[(&str, usize, &str)]) {
 }
 
 #[test]
-fn errors_say_which_word_what_was_expected_and_what_to_try() {
+fn errors_name_word_expectation_and_example() {
     check_errors(&[
         ("", 0, "the line is empty: expected a command, for example `status`"),
         ("crsh leader", 0, "`crsh` is not a command: did you mean `crash`?"),
@@ -171,7 +171,7 @@ fn errors_say_which_word_what_was_expected_and_what_to_try() {
 }
 
 #[test]
-fn errors_in_links_and_chances_say_so_too() {
+fn invalid_links_and_percentages_are_explained() {
     check_errors(&[
         (
             "cut",
@@ -207,7 +207,7 @@ fn errors_in_links_and_chances_say_so_too() {
 }
 
 #[test]
-fn words_that_other_programs_use_are_explained() {
+fn verbs_from_other_tools_get_suggestions() {
     for (line, here) in [
         ("SET k v", "submit SET key value"),
         ("put k v", "submit SET key value"),
@@ -227,14 +227,14 @@ fn words_that_other_programs_use_are_explained() {
 }
 
 #[test]
-fn the_machines_errors_come_through_with_their_place() {
+fn state_machine_errors_include_offset() {
     let error = parse("submit  FROB k v").unwrap_err();
     assert_eq!(error.at, 8);
     assert!(error.to_string().contains("FROB"), "{error}");
 }
 
 #[test]
-fn empty_lines_and_comments_are_nothing() {
+fn blank_lines_and_comments_are_skipped() {
     assert_eq!(read_line(""), Ok(None));
     assert_eq!(read_line("   \t"), Ok(None));
     assert_eq!(read_line("  # wait leader"), Ok(None));
@@ -242,7 +242,7 @@ fn empty_lines_and_comments_are_nothing() {
 }
 
 #[test]
-fn help_covers_every_command_that_the_error_lists() {
+fn help_lists_every_verb() {
     let help = || Grammar::default().help();
     let error = parse("xyzzy").unwrap_err().to_string();
     let list = error.split("one of ").nth(1).unwrap();
@@ -324,7 +324,7 @@ fn reduced(cluster: u32, real: u32) -> Pace {
 }
 
 #[test]
-fn members_change_by_words() {
+fn membership_operations_round_trip() {
     let lines = [
         ("member add n6", member(MemberOperation::Add { node: NodeId(6), address: None, learner: false })),
         (
@@ -401,13 +401,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_printed_reads_back_as_the_same(operation in operation()) {
+    fn printed_operations_round_trip(operation in operation()) {
         let line = print(&operation);
         prop_assert_eq!(parse(&line).map_err(|error| error.to_string()), Ok(operation), "{}", line);
     }
 
     #[test]
-    fn no_line_makes_it_panic_and_every_error_is_safe_to_print(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
+    fn arbitrary_input_gives_sanitized_errors(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
         if let Err(error) = parse(&line) {
             prop_assert!(raft_tui::util::text::is_safe(&error.sentence), "{:?}", error.sentence);
             prop_assert!(error.at <= line.len());
@@ -416,7 +416,7 @@ proptest! {
 }
 
 #[test]
-fn what_only_a_simulation_does_is_written_as_it_is_read() {
+fn simulation_operations_round_trip() {
     for line in [
         "step",
         "rewind 12345ms",
@@ -442,8 +442,8 @@ fn what_only_a_simulation_does_is_written_as_it_is_read() {
         assert!(matches!(operation, Operation::Simulation(_)), "{line}: {operation:?}");
         assert_eq!(print(&operation), line);
     }
-    assert_eq!(print(&parse("BREAK Term >= 9").expect("blanks do no harm")), "break term>=9");
-    for (line, words) in [
+    assert_eq!(print(&parse("BREAK Term >= 9").expect("spaces should be accepted")), "break term>=9");
+    for (line, expected) in [
         ("rewind", "a point in cluster time"),
         ("branch ../x", "letters, digits and -"),
         ("compare", "the name of a branch"),
@@ -452,12 +452,12 @@ fn what_only_a_simulation_does_is_written_as_it_is_read() {
         ("release all", "drop, twice or the end of the line"),
     ] {
         let error = parse(line).expect_err(line).to_string();
-        assert!(error.contains(words), "{line}: {error}");
+        assert!(error.contains(expected), "{line}: {error}");
     }
 }
 
 #[test]
-fn bad_disks_and_networks_are_written_as_they_are_read() {
+fn disk_and_network_faults_round_trip() {
     for (line, operation) in [
         ("stall-disk n2", Operation::SlowDisk { node: Target::Node(N2), delay_us: STALLED_US }),
         ("fill-disk leader", Operation::FillDisk(Target::Leader)),
@@ -476,7 +476,7 @@ fn bad_disks_and_networks_are_written_as_they_are_read() {
 }
 
 #[test]
-fn the_kind_of_a_message_may_stand_before_its_link() {
-    let read = |line| parse(line).expect("an operation");
+fn message_type_may_precede_link() {
+    let read = |line| parse(line).expect("the operation should parse");
     assert_eq!(read("break message RequestVote n2>n4"), read("break message n2>n4 type=RequestVote"));
 }

@@ -5,7 +5,7 @@ use raft_tui::model::{RunState, grammar, impact};
 use crate::support::views::healthy;
 
 #[test]
-fn the_loss_of_a_leader_or_a_majority_is_known_beforehand() {
+fn predicts_loss_of_leader_or_quorum() {
     // The cluster has five nodes, and n3 is the leader.
     let view = healthy(5);
     for (line, leader, quorum) in [
@@ -25,27 +25,27 @@ fn the_loss_of_a_leader_or_a_majority_is_known_beforehand() {
         ("fail-disk n3", true, false),
         ("pause leader", true, false),
     ] {
-        let operation = grammar::parse(line).expect("it is one");
+        let operation = grammar::parse(line).expect("the operation should parse");
         let impact = impact::of(&view, &operation).unwrap_or_else(|| panic!("{line} is a fault"));
         assert_eq!((impact.leader, impact.quorum), (leader, quorum), "{line}: {impact:?}");
         assert_eq!(impact.is_mild(), !leader && !quorum, "{line}");
     }
     for line in ["submit SET a 1", "read a", "heal", "restart all", "status", "wait leader"] {
-        assert_eq!(impact::of(&view, &grammar::parse(line).expect("it is one")), None, "{line}");
+        assert_eq!(impact::of(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
     }
 }
 
 #[test]
-fn a_forced_change_of_members_takes_the_quorum_if_it_had_to_be_forced() {
+fn forced_removal_without_majority_loses_quorum() {
     let mut view = healthy(3);
-    let forced = grammar::parse("member force remove n2").expect("it is one");
+    let forced = grammar::parse("member force remove n2").expect("the operation should parse");
     assert_eq!(impact::of(&view, &forced), None, "two of two run");
     view.nodes[0].run_state = RunState::Unreachable { since_us: 0, why: "timed out".into() };
-    let impact = impact::of(&view, &forced).expect("one of two runs");
+    let impact = impact::of(&view, &forced).expect("losing the majority should have an impact");
     assert!(impact.quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
     assert_eq!(impact.wants, view.name.trim());
     // Neither a refused change nor one that keeps a majority has an impact.
     for line in ["member remove n2", "member force remove n1"] {
-        assert_eq!(impact::of(&view, &grammar::parse(line).expect("it is one")), None, "{line}");
+        assert_eq!(impact::of(&view, &grammar::parse(line).expect("the operation should parse")), None, "{line}");
     }
 }

@@ -9,13 +9,13 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 
-fn happened(what: ClusterEventKind) -> ClusterEvent {
-    ClusterEvent { number: 1, at_us: 0, what }
+fn cluster_event(kind: ClusterEventKind) -> ClusterEvent {
+    ClusterEvent { number: 1, at_us: 0, what: kind }
 }
 
 /// Creates a Raft event on n1 in term 8.
 fn event(cause: Cause, kind: EventKind) -> ClusterEvent {
-    happened(ClusterEventKind::Node { node: N1, event: Event { term: Term(8), cause, kind } })
+    cluster_event(ClusterEventKind::Node { node: N1, event: Event { term: Term(8), cause, kind } })
 }
 
 fn message(kind: MessageKind) -> Cause {
@@ -24,14 +24,14 @@ fn message(kind: MessageKind) -> Cause {
 
 fn check(table: Vec<(EventKind, Severity, &str)>) {
     for (kind, expected, text) in table {
-        let happened = event(Cause::Tick, kind);
-        assert_eq!(sentence(&happened).unwrap_or_default(), text);
-        assert_eq!(severity(&happened), expected, "{text}");
+        let input = event(Cause::Tick, kind);
+        assert_eq!(sentence(&input).unwrap_or_default(), text);
+        assert_eq!(severity(&input), expected, "{text}");
     }
 }
 
 #[test]
-fn an_election_in_words() {
+fn formats_election_events() {
     check(vec![
         (
             EventKind::Started { epoch: Epoch(1), last: LogPosition::ZERO, snapshot: Index(0), quarantined: false },
@@ -86,7 +86,7 @@ fn an_election_in_words() {
 }
 
 #[test]
-fn why_somebody_steps_down_or_is_refused_in_words() {
+fn formats_step_down_and_vote_refusal_reasons() {
     let refused = |pre, why| EventKind::VoteRefused { candidate: N2, pre, why };
     check(vec![
         (
@@ -139,13 +139,13 @@ fn why_somebody_steps_down_or_is_refused_in_words() {
         (refused(false, VoteRefusal::Quarantined), Info, "n1 refuses n2 its vote: it may have lost part of its log"),
     ]);
     let asked = event(message(MessageKind::RequestVote), EventKind::BecameFollower { leader: None });
-    assert_eq!(sentence(&asked), None, "its vote is told");
+    assert_eq!(sentence(&asked), None, "only the vote should be displayed");
     let spoke = event(message(MessageKind::Heartbeat), EventKind::SteppedDown { why: StepDownReason::LeaderExists });
     assert_eq!(sentence(&spoke).unwrap(), "n1 gives up its election: n3 leads term 8 (§5.2)");
 }
 
 #[test]
-fn replication_in_words() {
+fn formats_replication_events() {
     check(vec![
         (EventKind::Appended { first: LogPosition::new(1, 8), last: LogPosition::new(2, 8) }, Info, ""),
         (
@@ -197,7 +197,7 @@ fn replication_in_words() {
 }
 
 #[test]
-fn snapshots_in_words() {
+fn formats_snapshot_events() {
     check(vec![
         (
             EventKind::SnapshotTaken { last: LogPosition::new(50, 7), size_bytes: 900 },
@@ -233,7 +233,7 @@ fn snapshots_in_words() {
 }
 
 #[test]
-fn trouble_in_words() {
+fn formats_failure_events() {
     let ignored = |why| EventKind::Ignored { from: N2, message: MessageKind::AppendEntries, why };
     check(vec![
         (
@@ -263,7 +263,7 @@ fn trouble_in_words() {
 }
 
 #[test]
-fn the_cluster_in_words() {
+fn formats_cluster_events() {
     let dropped = |kind| ClusterEventKind::Dropped { from: N3, to: N2, kind, count: 4 };
     let table = [
         (ClusterEventKind::RunState { node: N2, run_state: RunState::Starting }, Info, ""),
@@ -310,16 +310,16 @@ fn the_cluster_in_words() {
         (dropped(MessageKind::RequestVoteReply), Info, "a fault on n3>n2 dropped 4 RequestVoteReply"),
     ];
     for (what, expected, text) in table {
-        let happened = happened(what);
-        assert_eq!(sentence(&happened).unwrap_or_default(), text);
-        assert_eq!(severity(&happened), expected, "{text}");
+        let input = cluster_event(what);
+        assert_eq!(sentence(&input).unwrap_or_default(), text);
+        assert_eq!(severity(&input), expected, "{text}");
     }
 }
 
 #[test]
-fn nothing_reaches_a_sentence_unsanitized() {
+fn event_messages_are_sanitized() {
     let nasty = "a\u{1b}]52;c;x\u{7}\r\nb\u{202e}\u{9b}".to_owned();
-    for what in [
+    for kind in [
         ClusterEventKind::Applied { node: N1, index: Index(1), after: Index::ZERO, command: nasty.clone() },
         ClusterEventKind::Note { node: N1, note: nasty.clone() },
         ClusterEventKind::Faults { what: nasty.clone() },
@@ -330,15 +330,15 @@ fn nothing_reaches_a_sentence_unsanitized() {
             event: Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: nasty.clone() } },
         },
     ] {
-        let text = sentence(&happened(what)).unwrap();
+        let text = sentence(&cluster_event(kind)).unwrap();
         assert!(!text.contains(|c: char| c.is_control() || c == '\u{202e}'), "{text:?}");
     }
 }
 
 #[test]
-fn a_long_command_is_cut_and_says_how_long_it_was() {
-    let what = ClusterEventKind::Applied { node: N1, index: Index(1), after: Index::ZERO, command: "x".repeat(5_000) };
-    let text = sentence(&happened(what)).unwrap();
+fn long_command_is_truncated_and_shows_size() {
+    let kind = ClusterEventKind::Applied { node: N1, index: Index(1), after: Index::ZERO, command: "x".repeat(5_000) };
+    let text = sentence(&cluster_event(kind)).unwrap();
     assert!(text.ends_with("xxx… (5000 bytes)"), "{text}");
     assert!(text.chars().count() < 160, "{text}");
 }

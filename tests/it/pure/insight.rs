@@ -17,102 +17,103 @@ use crate::support::views::{
     attached, broken_disks, busy, change, deaf, drill, election, fresh, half_heard, healthy, partitioned, stopped,
 };
 
-fn name(view: &ClusterView) -> &'static str {
+fn write_status(view: &ClusterView) -> &'static str {
     verdict(view).name()
 }
 
 /// Returns a cluster whose oldest uncommitted entry has waited for `us` microseconds.
-fn waits(us: u64) -> ClusterView {
+fn with_commit_delay(us: u64) -> ClusterView {
     let mut view = healthy(3);
-    change(&mut view.nodes[2], |own| {
-        own.metrics.uncommitted_us = Some(us);
-        own.status.last = LogPosition::new(135, 7);
+    change(&mut view.nodes[2], |report| {
+        report.metrics.uncommitted_us = Some(us);
+        report.status.last = LogPosition::new(135, 7);
     });
     view
 }
 
 #[test]
-fn writes_are_ok_only_while_they_are_committed() {
+fn write_status_degrades_with_commit_delay() {
     // The longest election timeout of these nodes is 300 ms.
     assert!(matches!(verdict(&healthy(3)), Verdict::Ok { per_second: Some(9.7..9.9), .. }));
-    assert_eq!(name(&waits(300_000)), "ok");
-    assert!(matches!(verdict(&waits(700_000)), Verdict::Slow { for_us: 700_000 }));
-    assert!(matches!(verdict(&waits(4_200_000)), Verdict::Stalled { for_us: Some(4_200_000) }));
+    assert_eq!(write_status(&with_commit_delay(300_000)), "ok");
+    assert!(matches!(verdict(&with_commit_delay(700_000)), Verdict::Slow { for_us: 700_000 }));
+    assert!(matches!(verdict(&with_commit_delay(4_200_000)), Verdict::Stalled { for_us: Some(4_200_000) }));
     let mut view = healthy(3);
-    change(&mut view.nodes[2], |own| own.metrics.applied_per_second = 0.0);
+    change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 0.0);
     assert_eq!(verdict(&view), Verdict::Idle);
 }
 
 #[test]
-fn a_console_without_a_network_knows_nothing_of_the_writes() {
+fn write_status_is_unknown_when_console_is_disconnected() {
     let mut view = attached();
     for node in &mut view.nodes {
-        node.reach.as_mut().expect("it is attached").age_us = Some(8_000_000 + node.id.0);
+        node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000 + node.id.0);
     }
     assert_eq!(verdict(&view), Verdict::Unknown { for_us: Some(8_000_001) });
     for node in &mut view.nodes {
         node.run_state = RunState::Unreachable { since_us: 0, why: String::from("no route to host") };
     }
     assert_eq!((verdict(&view), up(&view)), (Verdict::Unknown { for_us: Some(8_000_001) }, None));
-    assert_eq!(name(&ClusterView::default()), "unknown");
+    assert_eq!(write_status(&ClusterView::default()), "unknown");
 }
 
 #[test]
-fn a_leader_that_only_this_console_does_not_hear_is_up_and_takes_writes() {
+fn leader_unreachable_only_from_console_counts_as_up() {
     let mut view = attached();
     view.nodes[2].run_state = RunState::Unreachable { since_us: 0, why: String::from("connection refused") };
-    view.nodes[2].reach.as_mut().expect("it is attached").age_us = Some(60_000_000);
+    view.nodes[2].reach.as_mut().expect("the node should have connection details").age_us = Some(60_000_000);
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
     assert_eq!(up(&view), Some(5));
 }
 
 #[test]
-fn a_node_counts_as_its_leader_hears_it() {
+fn node_presence_depends_on_leader_contact() {
     let mut view = attached();
-    change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 200);
+    change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 200);
     assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { for_us: 2_000_000.. }));
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
     // The counts stay the same when the silent node also stops reporting to the console.
-    view.nodes[0].reach.as_mut().expect("it is attached").age_us = Some(3_000_000);
+    view.nodes[0].reach.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
     // n2 stops reporting to the console, but stays up because it responds to the leader.
-    view.nodes[1].reach.as_mut().expect("it is attached").age_us = Some(3_000_000);
+    view.nodes[1].reach.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
     assert_eq!((up(&view), spare(&view)), (Some(4), 1));
 }
 
 #[test]
-fn while_voters_change_the_set_that_lacks_a_majority_is_named() {
+fn joint_configuration_diagnosis_names_set_without_majority() {
     let mut view = healthy(5);
     let both_leave = [MemberChange::Remove(NodeId(4)), MemberChange::Remove(NodeId(5))];
-    view.members = view.members.changed(&both_leave).expect("they are members");
-    assert_eq!(spare(&view), 1, "as the smaller set can lose");
+    view.members = view.members.changed(&both_leave).expect("the membership change should be valid");
+    assert_eq!(spare(&view), 1, "the smaller voter set should limit the tolerance");
     for node in [0, 3, 4] {
         view.nodes[node].run_state = RunState::Crashed { at_us: 0 };
     }
     // Two of the three new voters are running, but only two of the five old voters.
-    let why = explain(&view).expect("it waits").reason;
+    let why = explain(&view).expect("writes should be stalled").reason;
     assert_eq!(why.brief(), "2 of 5 old voters running, 3 needed");
 }
 
 #[test]
-fn who_is_cut_off_in_quarantine_or_waits_for_its_disk_is_no_spare() {
+fn impaired_nodes_reduce_fault_tolerance() {
     assert_eq!(spare(&healthy(5)), 2);
     let mut view = healthy(5);
     view.links.push(LinkState { links: Links::Of(NodeId(1)), rule: LinkRule::Cut { kind: None } });
     assert_eq!(spare(&view), 1);
-    change(&mut view.nodes[1], |own| own.status.quarantined = true);
+    change(&mut view.nodes[1], |report| report.status.quarantined = true);
     assert_eq!(spare(&view), 0);
     let mut view = healthy(5);
-    change(&mut view.nodes[1], |own| own.metrics.unsynced_us = Some(20_000_000));
+    change(&mut view.nodes[1], |report| report.metrics.unsynced_us = Some(20_000_000));
     assert_eq!((up(&view), spare(&view)), (Some(5), 1), "it is up, and cannot acknowledge anything");
 }
 
 #[test]
-fn a_leader_that_has_stepped_down_tells_since_when_there_is_none() {
+fn stall_duration_comes_from_former_leader() {
     let mut view = healthy(3);
-    change(&mut view.nodes[2], |own| {
-        (own.status.role, own.status.leader) = (Role::Follower, None);
-        own.metrics.since_leader_us = 2_000_000;
+    change(&mut view.nodes[2], |report| {
+        report.status.role = Role::Follower;
+        report.status.leader = None;
+        report.metrics.since_leader_us = 2_000_000;
     });
     // The followers have not noticed that the leader stepped down.
     assert_eq!(view.nodes[0].leader, Some(NodeId(3)));
@@ -141,14 +142,14 @@ fn any_view(seed: u64) -> ClusterView {
             };
         }
         if node.own.is_some() {
-            change(node, |own| {
-                own.metrics.uncommitted_us = (rng.below(2) > 0).then(|| rng.below(5_000_000));
-                own.metrics.since_leader_us = rng.below(2_000_000);
-                own.metrics.applied_per_second = rng.below(3) as f32;
-                own.status.quarantined = rng.chance(1, 8);
+            change(node, |report| {
+                report.metrics.uncommitted_us = (rng.below(2) > 0).then(|| rng.below(5_000_000));
+                report.metrics.since_leader_us = rng.below(2_000_000);
+                report.metrics.applied_per_second = rng.below(3) as f32;
+                report.status.quarantined = rng.chance(1, 8);
                 if rng.chance(1, 8) {
-                    own.status.role = Role::Candidate;
-                    own.status.leader = None;
+                    report.status.role = Role::Candidate;
+                    report.status.leader = None;
                 }
             });
         }
@@ -158,7 +159,7 @@ fn any_view(seed: u64) -> ClusterView {
 
 proptest! {
     #[test]
-    fn good_writes_have_no_cause_and_all_others_have_one(seed: u64) {
+    fn only_unhealthy_writes_have_an_explanation(seed: u64) {
         let view = any_view(seed);
         let verdict = verdict(&view);
         prop_assert_eq!(verdict.is_good(), explain(&view).is_none(), "{:?}", verdict);
@@ -181,61 +182,61 @@ fn fault(text: &str) -> ActiveFault {
     ActiveFault { number: 1, text: text.to_owned(), nodes, disk_delay_us, since_us: 1, own: true, ..Default::default() }
 }
 
-fn says(view: &ClusterView, wanted: &str, remedy: Option<Operation>) {
-    let why = explain(view).unwrap_or_else(|| panic!("{wanted}: {:?}", verdict(view)));
-    assert_eq!((why.reason.to_string().as_str(), why.remedy), (wanted, remedy));
+fn assert_explanation(view: &ClusterView, expected: &str, remedy: Option<Operation>) {
+    let explanation = explain(view).unwrap_or_else(|| panic!("{expected}: {:?}", verdict(view)));
+    assert_eq!((explanation.reason.to_string().as_str(), explanation.remedy), (expected, remedy));
 }
 
 #[test]
-fn each_cause_has_its_sentence_and_the_operation_that_mends_it() {
-    says(&stopped(), "the cluster's clock is stopped", Some(Operation::Resume));
-    says(&ClusterView::default(), "no node reports to this console; the cluster may be working", None);
+fn write_stalls_have_message_and_remedy() {
+    assert_explanation(&stopped(), "the cluster's clock is stopped", Some(Operation::Resume));
+    assert_explanation(&ClusterView::default(), "no node reports to this console; the cluster may be working", None);
 
     let mut view = healthy(3);
     view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
     view.nodes[1].run_state = RunState::Paused;
-    says(
+    assert_explanation(
         &view,
         "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused",
         Some(Operation::Restart(Target::Node(NodeId(1)))),
     );
     view.session.hosting = Hosting::Attached;
-    says(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused", None);
+    assert_explanation(&view, "1 of 3 nodes running, 2 needed: n1 is down, n2 is paused", None);
 
     let mut view = deaf();
     for one in 1..=5 {
         view.links.push(LinkState { links: Links::Of(NodeId(one)), rule: LinkRule::Cut { kind: None } });
     }
     view.faults = vec![fault("partition 1/2/3/4/5")];
-    says(&view, "no 3 nodes are connected: partition 1/2/3/4/5", Some(Operation::Heal));
+    assert_explanation(&view, "no 3 nodes are connected: partition 1/2/3/4/5", Some(Operation::Heal));
 
-    says(&deaf(), "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s", None);
+    assert_explanation(&deaf(), "n3 leads but reaches 1 of 3 needed: n1 n2 n4 n5 silent for 5.0s", None);
 
-    says(&election(), "no leader, n4 has 2 of 3 votes, no response from n2 n3 n5", None);
+    assert_explanation(&election(), "no leader, n4 has 2 of 3 votes, no response from n2 n3 n5", None);
     let mut view = election();
     view.faults = vec![fault("slow-disk all 1s")];
     let disks = "the disks of n1 n2 n4 n5 are slow (1.0s)";
-    says(&view, &format!("no leader, votes are delayed: {disks}"), Some(Operation::Heal));
-    says(&fresh(), "no leader, and no data from n5", None);
+    assert_explanation(&view, &format!("no leader, votes are delayed: {disks}"), Some(Operation::Heal));
+    assert_explanation(&fresh(), "no leader, and no data from n5", None);
 }
 
 #[test]
-fn an_entry_that_waits_names_each_copy_that_is_missing_and_why() {
-    let mut view = waits(4_200_000);
-    let durable = |view: &mut ClusterView, place: usize, index| {
-        change(&mut view.nodes[place], |own| own.status.durable = Index(index));
+fn uncommitted_entry_lists_missing_replicas() {
+    let mut view = with_commit_delay(4_200_000);
+    let durable = |view: &mut ClusterView, position: usize, index| {
+        change(&mut view.nodes[position], |report| report.status.durable = Index(index));
     };
     durable(&mut view, 2, 131);
-    for place in [0, 1, 2] {
+    for position in [0, 1, 2] {
         // At a pace of 1/5, 20 s of real time is 4 s of cluster time.
-        change(&mut view.nodes[place], |own| own.metrics.unsynced_us = Some(20_000_000));
+        change(&mut view.nodes[position], |report| report.metrics.unsynced_us = Some(20_000_000));
     }
     let disks = "the disks of n1 n2 n3 are slow (4.0s)";
-    says(&view, &format!("entry 132 is on 0 of 2 disks needed: {disks}"), None);
+    assert_explanation(&view, &format!("entry 132 is on 0 of 2 disks needed: {disks}"), None);
     view.faults = vec![fault("slow-disk all 4s")];
-    says(&view, &format!("entry 132 is on 0 of 2 disks needed: {disks}"), Some(Operation::Heal));
+    assert_explanation(&view, &format!("entry 132 is on 0 of 2 disks needed: {disks}"), Some(Operation::Heal));
 
-    let mut view = waits(4_200_000);
+    let mut view = with_commit_delay(4_200_000);
     durable(&mut view, 2, 135);
     view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
     view.links = vec![LinkState {
@@ -243,58 +244,61 @@ fn an_entry_that_waits_names_each_copy_that_is_missing_and_why() {
         rule: LinkRule::Loss { per_million: 500_000 },
     }];
     let restart = Some(Operation::Restart(Target::Node(NodeId(1))));
-    says(&view, "entry 132 is on 1 of 2 disks needed: n1 is down, n3>n2 loses 50% of messages", restart);
+    assert_explanation(&view, "entry 132 is on 1 of 2 disks needed: n1 is down, n3>n2 loses 50% of messages", restart);
 }
 
-fn told(view: &ClusterView, about: &str) -> String {
-    answer(view, Topic::parse(about).expect("a topic")).sentence()
+fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
+    answer(view, Topic::parse(topic_text).expect("the topic should parse")).sentence()
 }
 
 #[test]
-fn a_node_and_an_entry_are_explained_too() {
+fn explains_individual_nodes_and_entries() {
     let view = healthy(3);
-    assert_eq!(told(&view, ""), "writes ok, 9.8/s");
-    assert_eq!(told(&view, "n1"), "n1 is up and has every entry");
-    assert_eq!(told(&view, "leader"), "n3 is up and has every entry");
-    assert_eq!(told(&view, "n9"), "there is no n9 in this cluster");
-    assert_eq!(told(&view, "entry 131"), "entry 131 is committed");
-    assert_eq!(told(&view, "entry 132"), "there is no entry 132 yet, the last is 131");
+    assert_eq!(explain_topic(&view, ""), "writes ok, 9.8/s");
+    assert_eq!(explain_topic(&view, "n1"), "n1 is up and has every entry");
+    assert_eq!(explain_topic(&view, "leader"), "n3 is up and has every entry");
+    assert_eq!(explain_topic(&view, "n9"), "there is no n9 in this cluster");
+    assert_eq!(explain_topic(&view, "entry 131"), "entry 131 is committed");
+    assert_eq!(explain_topic(&view, "entry 132"), "there is no entry 132 yet, the last is 131");
     let view = busy();
-    assert_eq!(told(&view, ""), "writes ok, 9.8/s, but n5 is down; try `restart n5`");
-    assert_eq!(told(&view, "n5"), "n5 is down; try `restart n5`");
-    assert_eq!(told(&view, "n2"), "n3>n2 delays messages by 80ms; try `heal`");
-    assert_eq!(told(&view, "entry 130"), "entry 130 is on enough disks and about to be committed");
+    assert_eq!(explain_topic(&view, ""), "writes ok, 9.8/s, but n5 is down; try `restart n5`");
+    assert_eq!(explain_topic(&view, "n5"), "n5 is down; try `restart n5`");
+    assert_eq!(explain_topic(&view, "n2"), "n3>n2 delays messages by 80ms; try `heal`");
+    assert_eq!(explain_topic(&view, "entry 130"), "entry 130 is on enough disks and about to be committed");
     let view = broken_disks();
-    assert_eq!(told(&view, "1"), "n1 is receiving a snapshot (71%)");
-    assert_eq!(told(&view, "2"), "n2 is in quarantine");
-    assert_eq!(told(&view, "4"), "n4 halted; try `restart n4`");
-    assert_eq!(told(&election(), "leader"), format!("{}", sentence(&election()).split_once(": ").expect("a reason").1));
+    assert_eq!(explain_topic(&view, "1"), "n1 is receiving a snapshot (71%)");
+    assert_eq!(explain_topic(&view, "2"), "n2 is in quarantine");
+    assert_eq!(explain_topic(&view, "4"), "n4 halted; try `restart n4`");
+    assert_eq!(
+        explain_topic(&election(), "leader"),
+        format!("{}", sentence(&election()).split_once(": ").expect("the message should include a reason").1)
+    );
 }
 
 #[test]
-fn only_what_this_session_may_do_is_offered() {
+fn remedy_is_offered_only_with_permission() {
     let mut view = drill();
     view.links = vec![LinkState { links: Links::All, rule: LinkRule::Cut { kind: None } }];
-    assert!(told(&view, "").ends_with("; try `heal`"), "{}", told(&view, ""));
+    assert!(explain_topic(&view, "").ends_with("; try `heal`"), "{}", explain_topic(&view, ""));
     let offers = |view: &ClusterView| Screen::new(80, 24, view.clone()).keys("w").shows(&["Enter", "heal"]);
     assert!(offers(&view), "armed for a drill");
     view.session.may = raft_tui::model::Access::Viewer;
-    assert!(!offers(&view), "who may only watch is not offered what would be refused");
+    assert!(!offers(&view), "a viewer should not be offered the remedy");
 }
 
 /// Returns a three-node cluster in which every disk is stalled.
 fn stalled_disks() -> ClusterView {
-    let mut view = waits(4_200_000);
-    for place in [0, 1, 2] {
+    let mut view = with_commit_delay(4_200_000);
+    for index in [0, 1, 2] {
         // At a pace of 1/5, 20 s of real time is 4 s of cluster time.
-        change(&mut view.nodes[place], |own| own.metrics.unsynced_us = Some(20_000_000));
+        change(&mut view.nodes[index], |report| report.metrics.unsynced_us = Some(20_000_000));
     }
     view.faults = vec![fault("slow-disk all 4s")];
     view
 }
 
 /// Returns a cluster in which every node is isolated.
-fn all_apart() -> ClusterView {
+fn all_isolated() -> ClusterView {
     let mut view = deaf();
     view.links = vec![LinkState { links: Links::All, rule: LinkRule::Cut { kind: None } }];
     view.faults = vec![fault("partition 1/2/3/4/5")];
@@ -305,32 +309,34 @@ fn all_apart() -> ClusterView {
 fn split_votes() -> ClusterView {
     let mut view = election();
     for node in &mut view.nodes {
-        change(node, |own| (own.metrics.recent.campaigns, own.metrics.since_leader_us) = (4, 1_900_000));
+        change(node, |report| (report.metrics.recent.campaigns, report.metrics.since_leader_us) = (4, 1_900_000));
     }
     view
 }
 
 /// Returns an attached five-node cluster with `change` applied.
-fn elsewhere(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
+fn attached_with(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = attached();
     change(&mut view);
     view
 }
 
 #[test]
-fn the_first_two_lines_at_80_columns_say_what_is_wrong_since_when_and_what_mends_it() {
+fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let lost = |view: &mut ClusterView| {
-        view.nodes.iter_mut().for_each(|node| node.reach.as_mut().expect("it is attached").age_us = Some(8_000_000));
+        view.nodes.iter_mut().for_each(|node| {
+            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000)
+        });
         board::unheard(view, 5, "no reports from any node for 8s");
     };
     let hangs = |view: &mut ClusterView| {
-        view.nodes[0].reach.as_mut().expect("it is attached").age_us = Some(4_000_000);
-        change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 400);
+        view.nodes[0].reach.as_mut().expect("the node should have connection details").age_us = Some(4_000_000);
+        change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 400);
         board::unheard(view, 1, "no reports from n1 for 4s");
     };
     let others = |view: &mut ClusterView| {
         view.clients = raft_tui::model::ClientsView::default();
-        change(&mut view.nodes[2], |own| own.metrics.applied_per_second = 50.0);
+        change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 50.0);
     };
     let mut cut = healthy(5);
     cut.links = vec![LinkState { links: Links::Of(NodeId(3)), rule: LinkRule::Cut { kind: None } }];
@@ -347,15 +353,15 @@ fn the_first_two_lines_at_80_columns_say_what_is_wrong_since_when_and_what_mends
         view
     };
     let mut disk = healthy(5);
-    change(&mut disk.nodes[0], |own| own.metrics.unsynced_us = Some(20_000_000));
+    change(&mut disk.nodes[0], |report| report.metrics.unsynced_us = Some(20_000_000));
     let mut quarantined = healthy(5);
-    change(&mut quarantined.nodes[0], |own| own.status.quarantined = true);
+    change(&mut quarantined.nodes[0], |report| report.status.quarantined = true);
     let situations = [
         ("every disk stalls", stalled_disks()),
-        ("no two nodes are connected", all_apart()),
-        ("this console has lost its network", elsewhere(lost)),
-        ("a node hangs", elsewhere(hangs)),
-        ("others write", elsewhere(others)),
+        ("no two nodes are connected", all_isolated()),
+        ("this console has lost its network", attached_with(lost)),
+        ("a node hangs", attached_with(hangs)),
+        ("others write", attached_with(others)),
         ("the leader was just cut off", since_3_s(cut)),
         ("the majority is down", {
             let mut view = healthy(5);
@@ -369,25 +375,25 @@ fn the_first_two_lines_at_80_columns_say_what_is_wrong_since_when_and_what_mends
         ("votes are split again and again", split_votes()),
     ];
     let mut text = String::new();
-    for (what, view) in situations {
+    for (case, view) in situations {
         let picture = Screen::new(80, 24, view).picture();
         // The cause is in the notice line, unless the header has a second line for it.
         let all: Vec<_> = picture.lines().map(str::trim_end).collect();
         let lines = [all[0], all[if all[1].contains("Nodes") { 22 } else { 1 }]];
-        assert!(!lines[1].split('│').next().unwrap_or_default().contains('…'), "{what}: {}", lines[1]);
-        text += &[what, "\n", &lines.join("\n"), "\n\n"].concat();
+        assert!(!lines[1].split('│').next().unwrap_or_default().contains('…'), "{case}: {}", lines[1]);
+        text += &[case, "\n", &lines.join("\n"), "\n\n"].concat();
     }
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/status/header.txt");
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, &text).expect("it can be written");
+        std::fs::write(&path, &text).expect("the golden file should be writable");
     }
-    let wanted = std::fs::read_to_string(&path).expect("it is there");
-    assert_eq!(text, wanted, "if it should be so, run with BLESS=1 and look at the difference");
+    let expected = std::fs::read_to_string(&path).expect("the golden file should be readable");
+    assert_eq!(text, expected, "if the change is intended, rerun with BLESS=1 and review the diff");
 }
 
 #[test]
-fn w_explains_and_enter_does_what_mends_it() {
-    let mut screen = Screen::new(80, 24, all_apart());
+fn w_key_shows_diagnosis_and_enter_applies_remedy() {
+    let mut screen = Screen::new(80, 24, all_isolated());
     screen.keys("w");
     assert!(screen.shows(&["because", "no 3 nodes are connected: partition 1/2/3/4/5"]), "{}", screen.picture());
     assert!(screen.shows(&["Enter", "heal"]), "{}", screen.picture());
@@ -395,5 +401,5 @@ fn w_explains_and_enter_does_what_mends_it() {
     assert_eq!(screen.asked(), [Operation::Heal]);
     let mut screen = Screen::new(80, 24, healthy(3));
     screen.keys("w<enter>");
-    assert_eq!(screen.asked(), [], "nothing is to be mended");
+    assert_eq!(screen.asked(), [], "a healthy cluster should have no remedy");
 }

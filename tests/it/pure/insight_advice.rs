@@ -21,14 +21,14 @@ fn advice(view: &ClusterView) -> String {
         .unwrap_or_default()
 }
 
-fn disconnect(view: &mut ClusterView, place: usize, failure: ConnectFailure) {
-    view.nodes[place].run_state = RunState::Unreachable { since_us: 1, why: "no connection".into() };
-    view.nodes[place].reach =
+fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
+    view.nodes[index].run_state = RunState::Unreachable { since_us: 1, why: "no connection".into() };
+    view.nodes[index].reach =
         Some(Reach { address: "host:1".into(), failure: Some(failure), age_us: Some(9_000_000), ..Reach::default() });
 }
 
 #[test]
-fn removal_needs_a_closed_port_and_a_leader_that_misses_the_member() {
+fn removal_is_offered_only_if_port_is_closed_and_leader_lost_contact() {
     for (engine, command) in [
         (None, "member replace n1"),
         (Some(EngineKind::Etcd), "member remove n1"),
@@ -44,7 +44,7 @@ fn removal_needs_a_closed_port_and_a_leader_that_misses_the_member() {
             (ConnectFailure::Denied, 500, false),
         ] {
             let mut view = cluster(engine);
-            change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = silent_ticks);
+            change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = silent_ticks);
             disconnect(&mut view, 0, failure);
             assert_eq!(advice(&view).contains(command), is_offered, "{failure:?}: {}", advice(&view));
         }
@@ -60,9 +60,9 @@ fn recovery_is_not_offered_while_a_majority_is_intact() {
         (Some(EngineKind::Nomad), "peers.json"),
     ] {
         let mut view = cluster(engine);
-        change(&mut view.nodes[0], |own| {
-            own.status.leader = None;
-            own.metrics.since_leader_us = 9_000_000;
+        change(&mut view.nodes[0], |report| {
+            report.status.leader = None;
+            report.metrics.since_leader_us = 9_000_000;
         });
         disconnect(&mut view, 1, ConnectFailure::Refused);
         disconnect(&mut view, 2, ConnectFailure::Refused);

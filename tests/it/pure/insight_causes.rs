@@ -40,8 +40,10 @@ fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
 fn leaderless(since_us: u64) -> ClusterView {
     let mut view = healthy(3);
     for one in &mut view.nodes {
-        change(one, |own| {
-            (own.status.role, own.status.leader, own.metrics.since_leader_us) = (Role::Follower, None, since_us);
+        change(one, |report| {
+            report.status.role = Role::Follower;
+            report.status.leader = None;
+            report.metrics.since_leader_us = since_us;
         });
     }
     view
@@ -61,25 +63,26 @@ fn lossy(mut view: ClusterView) -> ClusterView {
 
 /// Returns a cluster whose leader, n3, has entries waiting to commit.
 fn waiting() -> ClusterView {
-    node(healthy(3), 3, |own| {
-        own.metrics.uncommitted_us = Some(4_200_000);
-        (own.status.last, own.status.durable) = (LogPosition::new(135, 7), Index(135));
+    node(healthy(3), 3, |report| {
+        report.metrics.uncommitted_us = Some(4_200_000);
+        report.status.last = LogPosition::new(135, 7);
+        report.status.durable = Index(135);
     })
 }
 
 /// Returns a cluster in which the leader's progress record for n1 is modified.
-fn follower(know: impl FnOnce(&mut PeerStatus)) -> ClusterView {
-    node(waiting(), 3, |own| know(&mut own.status.peers[0]))
+fn follower(update: impl FnOnce(&mut PeerStatus)) -> ClusterView {
+    node(waiting(), 3, |report| update(&mut report.status.peers[0]))
 }
 
-fn candidate(own: &mut OwnReport, refusals: &[u64]) {
-    own.status.role = Role::Candidate;
-    own.status.votes = vec![own.status.id];
-    own.status.refusals = refusals.iter().copied().map(NodeId).collect();
+fn candidate(report: &mut OwnReport, refusals: &[u64]) {
+    report.status.role = Role::Candidate;
+    report.status.votes = vec![report.status.id];
+    report.status.refusals = refusals.iter().copied().map(NodeId).collect();
 }
 
-fn refuses(own: &mut OwnReport, candidate: u64, why: VoteRefusal) {
-    own.metrics.recent.refused = vec![RefusedVote { candidate: NodeId(candidate), pre_vote: false, why }];
+fn refuses(report: &mut OwnReport, candidate: u64, why: VoteRefusal) {
+    report.metrics.recent.refused = vec![RefusedVote { candidate: NodeId(candidate), pre_vote: false, why }];
 }
 
 fn past(mut view: ClusterView, past: Past) -> ClusterView {
@@ -98,19 +101,21 @@ fn led(leaders: &[(u64, u64, u64)]) -> Past {
 
 type Case = (&'static str, ClusterView, &'static str);
 
-fn of_writes() -> Vec<Case> {
+fn write_cases() -> Vec<Case> {
     let both_leave = [MemberChange::Remove(NodeId(4)), MemberChange::Remove(NodeId(5))];
-    let joint = |view: &mut ClusterView| view.members = view.members.changed(&both_leave).expect("they are members");
+    let joint = |view: &mut ClusterView| {
+        view.members = view.members.changed(&both_leave).expect("the membership change should be valid")
+    };
     let unreachable = |view: &mut ClusterView| {
         for node in &mut view.nodes {
             node.run_state = RunState::Unreachable { since_us: 0, why: "connection refused".into() };
-            node.reach.as_mut().expect("it is attached").age_us = Some(8_000_000);
+            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
         }
     };
     let unheard = |view: &mut ClusterView| {
-        view.nodes[2].reach.as_mut().expect("it is attached").age_us = Some(8_000_000);
-        for place in [0, 1, 3, 4] {
-            change(&mut view.nodes[place], |own| own.metrics.uncommitted_us = Some(4_000_000));
+        view.nodes[2].reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+        for index in [0, 1, 3, 4] {
+            change(&mut view.nodes[index], |report| report.metrics.uncommitted_us = Some(4_000_000));
         }
     };
     let all_apart = |view: &mut ClusterView| {
@@ -128,48 +133,48 @@ fn of_writes() -> Vec<Case> {
         ("the old voters lack a majority", crashed(with(healthy(5), joint), &[1, 4, 5]), ""),
         ("no two reach each other", with(deaf(), all_apart), ""),
         ("the leader hears nobody", deaf(), ""),
-        ("disks", node(waiting(), 1, |own| own.metrics.unsynced_us = Some(20_000_000)), ""),
+        ("disks", node(waiting(), 1, |report| report.metrics.unsynced_us = Some(20_000_000)), ""),
         (
             "an entry of an earlier term",
-            node(waiting(), 3, |own| {
-                own.status.terms = runs(&[(97, 5), (104, 6), (134, 7)]);
-                own.status.peers.iter_mut().for_each(|peer| peer.match_index = Index(133));
+            node(waiting(), 3, |report| {
+                report.status.terms = runs(&[(97, 5), (104, 6), (134, 7)]);
+                report.status.peers.iter_mut().for_each(|peer| peer.match_index = Index(133));
             }),
             "",
         ),
         (
             "enough copies",
-            node(waiting(), 3, |own| own.status.peers.iter_mut().for_each(|peer| peer.match_index = Index(135))),
+            node(waiting(), 3, |report| report.status.peers.iter_mut().for_each(|peer| peer.match_index = Index(135))),
             "",
         ),
     ]
 }
 
-fn of_elections() -> Vec<Case> {
+fn election_cases() -> Vec<Case> {
     let split = with(leaderless(900_000), |view| {
         for one in &mut view.nodes {
-            change(one, |own| own.metrics.recent.campaigns = 4);
+            change(one, |report| report.metrics.recent.campaigns = 4);
         }
     });
-    let refused = node(leaderless(250_000), 1, |own| candidate(own, &[2, 3]));
-    let refused = node(refused, 2, |own| refuses(own, 1, VoteRefusal::AlreadyVoted(NodeId(3))));
-    let refused = node(refused, 3, |own| refuses(own, 1, VoteRefusal::JustStarted));
-    let newest = node(leaderless(900_000), 2, |own| {
-        own.status.last = LogPosition::new(135, 7);
-        own.status.quarantined = true;
+    let refused = node(leaderless(250_000), 1, |report| candidate(report, &[2, 3]));
+    let refused = node(refused, 2, |report| refuses(report, 1, VoteRefusal::AlreadyVoted(NodeId(3))));
+    let refused = node(refused, 3, |report| refuses(report, 1, VoteRefusal::JustStarted));
+    let newest = node(leaderless(900_000), 2, |report| {
+        report.status.last = LogPosition::new(135, 7);
+        report.status.quarantined = true;
     });
-    let doubtful = node(leaderless(900_000), 2, |own| {
-        own.status.quarantined = true;
-        refuses(own, 3, VoteRefusal::Quarantined);
+    let doubtful = node(leaderless(900_000), 2, |report| {
+        report.status.quarantined = true;
+        refuses(report, 3, VoteRefusal::Quarantined);
     });
     let stepping = |why: StepDownReason| {
         let led = |term| LedTerm { term: Term(term), ended: Some(why) };
-        let view = node(leaderless(900_000), 1, |own| own.metrics.recent.led = vec![led(5), led(7)]);
-        node(view, 2, |own| own.metrics.recent.led = vec![led(6)])
+        let view = node(leaderless(900_000), 1, |report| report.metrics.recent.led = vec![led(5), led(7)]);
+        node(view, 2, |report| report.metrics.recent.led = vec![led(6)])
     };
     let disks = with(leaderless(900_000), |view| {
-        for place in [0, 1] {
-            change(&mut view.nodes[place], |own| own.metrics.unsynced_us = Some(20_000_000));
+        for index in [0, 1] {
+            change(&mut view.nodes[index], |report| report.metrics.unsynced_us = Some(20_000_000));
         }
     });
     vec![
@@ -187,10 +192,11 @@ fn of_elections() -> Vec<Case> {
     ]
 }
 
-fn of_nodes() -> Vec<Case> {
-    let replaced = node(healthy(3), 1, |own| {
-        let (from, to) = (Index(124), Index(126));
-        own.metrics.recent.replaced = vec![ReplacedRun { from, to, by: Some(NodeId(3)), term: Term(7) }];
+fn node_cases() -> Vec<Case> {
+    let replaced = node(healthy(3), 1, |report| {
+        let from = Index(124);
+        let to = Index(126);
+        report.metrics.recent.replaced = vec![ReplacedRun { from, to, by: Some(NodeId(3)), term: Term(7) }];
     });
     let catches_up = with(follower(|one| one.match_index = Index(35)), |view| {
         let lag = PastLag { node: NodeId(1), at_us: view.now_us - 1_000_000, entries: 600 };
@@ -214,14 +220,18 @@ fn of_nodes() -> Vec<Case> {
         ("on a bad link", lossy(follower(|one| one.match_index = Index(120))), "n1"),
         (
             "with a slow disk",
-            node(follower(|one| one.match_index = Index(120)), 1, |own| own.metrics.unsynced_us = Some(9_000_000)),
+            node(follower(|one| one.match_index = Index(120)), 1, |report| {
+                report.metrics.unsynced_us = Some(9_000_000)
+            }),
             "n1",
         ),
         ("probed", follower(|one| (one.match_index, one.mode) = (Index(120), ProgressMode::Probe)), "n1"),
         (
             "with a full window",
             follower(|one| {
-                (one.match_index, one.next_index, one.in_flight_messages) = (Index(100), Index(120), 64);
+                one.match_index = Index(100);
+                one.next_index = Index(120);
+                one.in_flight_messages = 64;
             }),
             "n1",
         ),
@@ -229,7 +239,7 @@ fn of_nodes() -> Vec<Case> {
         ("behind", follower(|one| one.match_index = Index(134)), "n1"),
         (
             "busy with its state",
-            node(healthy(3), 1, |own| (own.status.commit, own.status.applied) = (Index(4_131), Index(131))),
+            node(healthy(3), 1, |report| (report.status.commit, report.status.applied) = (Index(4_131), Index(131))),
             "n1",
         ),
         ("deposed", partitioned(), "n1"),
@@ -241,19 +251,19 @@ fn of_nodes() -> Vec<Case> {
     ]
 }
 
-fn of_questions() -> Vec<Case> {
-    let new_leader = node(healthy(3), 3, |own| {
-        own.status.terms = runs(&[(97, 5), (104, 6)]);
-        own.status.last = LogPosition::new(131, 6);
+fn topic_cases() -> Vec<Case> {
+    let new_leader = node(healthy(3), 3, |report| {
+        report.status.terms = runs(&[(97, 5), (104, 6)]);
+        report.status.last = LogPosition::new(131, 6);
     });
-    let is_busy = node(follower(|one| one.match_index = Index(120)), 3, |own| {
-        own.metrics.recent.is_busy = true;
-        own.status.uncommitted_bytes = 32 << 20;
+    let is_busy = node(follower(|one| one.match_index = Index(120)), 3, |report| {
+        report.metrics.recent.is_busy = true;
+        report.status.uncommitted_bytes = 32 << 20;
     });
-    let joint = node(healthy(3), 3, |own| own.status.configuration = own.status.configuration.at(Index(132)));
+    let joint = node(healthy(3), 3, |report| report.status.configuration = report.status.configuration.at(Index(132)));
     let moved = led(&[(3, 1, 2_000_000), (4, 2, 12_000_000), (5, 1, 22_000_000), (7, 3, 40_000_000)]);
-    let lost = node(past(healthy(3), moved), 1, |own| {
-        own.metrics.recent.led = vec![LedTerm { term: Term(5), ended: Some(StepDownReason::LostQuorum) }];
+    let lost = node(past(healthy(3), moved), 1, |report| {
+        report.metrics.recent.led = vec![LedTerm { term: Term(5), ended: Some(StepDownReason::LostQuorum) }];
     });
     let interrupted = Interruption {
         began_us: 30_000_000,
@@ -268,7 +278,11 @@ fn of_questions() -> Vec<Case> {
         ("a new leader", new_leader, "reads"),
         ("commands are taken", healthy(3), "refusals"),
         ("too many wait", is_busy, "refusals"),
-        ("leadership moves", node(healthy(3), 3, |own| own.metrics.recent.transfer = Some(NodeId(1))), "refusals"),
+        (
+            "leadership moves",
+            node(healthy(3), 3, |report| report.metrics.recent.transfer = Some(NodeId(1))),
+            "refusals",
+        ),
         ("members change", joint, "refusals"),
         ("one leader", past(healthy(3), led(&[(7, 3, 2_000_000)])), "elections"),
         ("many leaders", lost, "elections"),
@@ -284,19 +298,22 @@ fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = healthy(3);
     for node in &mut view.nodes {
         let polling = Polling { every_us: 500_000, is_warm: true, ..Polling::default() };
-        (node.own, node.followers, node.surroundings) = (None, None, Surroundings::default());
+        node.own = None;
+        node.followers = None;
+        node.surroundings = Surroundings::default();
         node.vitals = Vitals { polling: Some(polling), ..Vitals::default() };
     }
     with(view, change)
 }
 
-fn of_other_engines() -> Vec<Case> {
+fn polled_cases() -> Vec<Case> {
     let is_full = Alarm::of_kind(NodeId(1), AlarmKind::NoSpace, "alarm NOSPACE refuses writes".into());
     let foreign = Alarm::of_kind(NodeId(9), AlarmKind::OtherCluster { is_member: false }, "another cluster".into());
     let alone = |view: &mut ClusterView| {
         view.nodes.truncate(1);
         view.members = Configuration::unknown();
-        (view.nodes[0].leader, view.nodes[0].vitals.since_leader_us) = (None, Some(9_000_000));
+        view.nodes[0].leader = None;
+        view.nodes[0].vitals.since_leader_us = Some(9_000_000);
     };
     vec![
         ("too little is reported", polled(|_| {}), ""),
@@ -325,14 +342,14 @@ fn refuse_connections(node: &mut NodeView) {
 }
 
 #[test]
-fn a_leader_that_just_exited_is_not_blamed_on_the_followers_disks() {
+fn leader_exit_is_not_diagnosed_as_disk_problem() {
     let view = idle_polled(|view| view.nodes.iter_mut().filter(|node| node.is_leader()).for_each(refuse_connections));
     assert_eq!(raft_tui::insight::concerns(&view), []);
     assert!(!answer(&view, Topic::Writes).sentence().contains("disk"));
 }
 
 #[test]
-fn the_state_is_unknown_as_soon_as_all_polls_fail() {
+fn state_is_unknown_when_all_polls_fail() {
     let view = idle_polled(|view| view.nodes.iter_mut().for_each(refuse_connections));
     assert_eq!(answer(&view, Topic::Writes).reason.name(), "view-lost");
     assert_eq!(raft_tui::insight::up(&view), None);
@@ -341,29 +358,33 @@ fn the_state_is_unknown_as_soon_as_all_polls_fail() {
 /// Extracts the names of all `Reason` variants from the source code.
 fn names() -> Vec<String> {
     let source = include_str!("../../../src/insight/reason.rs");
-    let names =
-        source.split("impl Reason").nth(1).and_then(|rest| rest.split("is_good").next()).expect("they have names");
+    let names = source
+        .split("impl Reason")
+        .nth(1)
+        .and_then(|rest| rest.split("is_good").next())
+        .expect("the source should contain `impl Reason`");
     names.lines().filter_map(|line| Some(line.split("=> \"").nth(1)?.split('"').next()?.to_owned())).collect()
 }
 
 #[test]
-fn each_cause_has_its_sentence_and_what_mends_it() {
+fn every_diagnosis_matches_golden_file() {
     let mut text = String::new();
     let mut seen = Vec::new();
     for (title, cases) in [
-        ("writes", of_writes()),
-        ("elections", of_elections()),
-        ("nodes and entries", of_nodes()),
-        ("questions", of_questions()),
-        ("other engines", of_other_engines()),
+        ("writes", write_cases()),
+        ("elections", election_cases()),
+        ("nodes and entries", node_cases()),
+        ("questions", topic_cases()),
+        ("other engines", polled_cases()),
     ] {
         let _ = writeln!(text, "# {title}");
-        for (what, view, about) in cases {
-            let why = answer(&view, Topic::parse(about).expect("a topic"));
-            let remedy = why.remedy_line().map_or_else(String::new, |line| format!("\n  > {line}"));
-            let about = if about.is_empty() { String::new() } else { format!(" (why {about})") };
-            let _ = writeln!(text, "\n{what}{about}: {}\n  {}{remedy}", why.reason.name(), why.reason);
-            seen.push(why.reason.name());
+        for (case, view, topic_text) in cases {
+            let explanation = answer(&view, Topic::parse(topic_text).expect("the topic should parse"));
+            let remedy = explanation.remedy_line().map_or_else(String::new, |line| format!("\n  > {line}"));
+            let topic_text = if topic_text.is_empty() { String::new() } else { format!(" (why {topic_text})") };
+            let _ =
+                writeln!(text, "\n{case}{topic_text}: {}\n  {}{remedy}", explanation.reason.name(), explanation.reason);
+            seen.push(explanation.reason.name());
         }
         text += "\n";
     }
@@ -371,26 +392,26 @@ fn each_cause_has_its_sentence_and_what_mends_it() {
     assert!(unseen.is_empty(), "no case has the reason {unseen:?}");
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/status/causes.txt");
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, &text).expect("it can be written");
+        std::fs::write(&path, &text).expect("the golden file should be writable");
     }
     assert_eq!(
         text,
-        std::fs::read_to_string(&path).expect("it is there"),
-        "if it should be so, run with BLESS=1 and look at the difference"
+        std::fs::read_to_string(&path).expect("the golden file should be readable"),
+        "if the change is intended, rerun with BLESS=1 and review the diff"
     );
 }
 
-fn happened(at_us: u64, kind: EventKind) -> ClusterEvent {
+fn cluster_event(at_us: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(8), cause: Cause::Tick, kind };
     ClusterEvent { number: 1, at_us, what: ClusterEventKind::Node { node: NodeId(1), event } }
 }
 
 #[test]
-fn an_outage_that_is_over_is_split_into_its_parts() {
+fn finished_outage_is_split_into_phases() {
     let mut history = History::default();
     let mut see = |mut view: ClusterView, now_us: u64, events: &[(u64, EventKind)]| {
         for (at_us, kind) in events {
-            history.event(&happened(*at_us, kind.clone()));
+            history.event(&cluster_event(*at_us, kind.clone()));
         }
         view.now_us = now_us;
         let ended = history.see(&mut view);
@@ -402,23 +423,24 @@ fn an_outage_that_is_over_is_split_into_its_parts() {
     see(down(), 1_250_000, &[]);
     let campaign = EventKind::BecamePreCandidate { campaign_term: Term(8) };
     see(down(), 1_300_000, &[(1_280_000, campaign)]);
-    let (view, told) = see(healthy(3), 1_500_000, &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))]);
+    let (view, reported) =
+        see(healthy(3), 1_500_000, &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))]);
     let Reason::Interrupted { outage, .. } = answer(&view, Topic::Outage).reason else { panic!("{:?}", view.past) };
     let parts = (outage.for_us, outage.detect_us, outage.elect_us, outage.commit_us);
     assert_eq!(parts, (450_000, Some(280_000), Some(120_000), Some(50_000)));
-    assert_eq!(told, Some(outage), "it is told when it ends");
+    assert_eq!(reported, Some(outage), "the outage should be reported when it ends");
     assert_eq!(outage.to_string(), "0.45s = detect 0.28 + elect 0.12 + first commit 0.05");
 }
 
 #[test]
-fn what_was_seen_is_bounded() {
+fn history_size_is_bounded() {
     let mut history = History::default();
     let mut view = healthy(3);
     for round in 0..500u64 {
         let mut now = if round % 2 == 0 { healthy(3) } else { crashed(leaderless(250_000), &[3]) };
         now.now_us = round * 1_000_000;
-        change(&mut now.nodes[2], |own| own.status.hard_state.current_term = Term(round + 1));
-        history.event(&happened(now.now_us, EventKind::BecameLeader));
+        change(&mut now.nodes[2], |report| report.status.hard_state.current_term = Term(round + 1));
+        history.event(&cluster_event(now.now_us, EventKind::BecameLeader));
         history.see(&mut now);
         view = now;
     }

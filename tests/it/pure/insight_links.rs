@@ -18,20 +18,24 @@ fn probed() -> ClusterView {
     view
 }
 
-fn why(view: &ClusterView, about: &str) -> String {
-    let Ok(Operation::Why(topic)) = parse(&format!("why {about}")) else { panic!("{about} is no topic") };
+fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
+    let Ok(Operation::Why(topic)) = parse(&format!("why {topic_text}")) else { panic!("{topic_text} is no topic") };
     answer(view, topic).sentence()
 }
 
 #[test]
-fn a_broken_link_between_followers_is_named_although_writes_go_on() {
+fn broken_follower_link_is_reported_while_writes_succeed() {
     let mut view = probed();
     assert_eq!((broken_links(&view), spare(&view)), (String::new(), 1));
     silence(&mut view, 1, 2, 9_000_000);
     assert!(verdict(&view).is_good());
     assert_eq!(broken_links(&view), "n1 cannot reach n2 (no fault injected)");
-    assert!(why(&view, "").ends_with("but n1 cannot reach n2 (no fault injected)"), "{}", why(&view, ""));
-    assert_eq!(why(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
+    assert!(
+        explain_topic(&view, "").ends_with("but n1 cannot reach n2 (no fault injected)"),
+        "{}",
+        explain_topic(&view, "")
+    );
+    assert_eq!(explain_topic(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
     assert!(matches!(link(&view, N1, N2).reachability, Reachability::Closed { for_us: 9_000_000 }));
     assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
     // If the leader fails, the other two nodes cannot elect a new one.
@@ -41,7 +45,7 @@ fn a_broken_link_between_followers_is_named_although_writes_go_on() {
 }
 
 #[test]
-fn silence_that_something_explains_is_no_broken_link() {
+fn link_is_not_broken_if_fault_or_restart_explains_silence() {
     type Change = fn(&mut ClusterView);
     let mut cut = probed();
     silence(&mut cut, 1, 2, 9_000_000);
@@ -60,16 +64,16 @@ fn silence_that_something_explains_is_no_broken_link() {
             view.nodes[0].run_state = raft_tui::model::RunState::Crashed { at_us: 1 };
         }),
     ];
-    for (what, change) in explained {
+    for (case, change) in explained {
         let mut view = probed();
         silence(&mut view, 1, 2, 9_000_000);
         change(&mut view);
-        assert_eq!(broken_links(&view), "", "{what}");
+        assert_eq!(broken_links(&view), "", "{case}");
     }
 }
 
 #[test]
-fn what_was_not_measured_is_unknown() {
+fn link_without_probes_is_unknown() {
     let mut view = healthy(3);
     assert_eq!(link(&view, N1, N2).reachability, Reachability::Unknown);
     assert_eq!(broken_links(&view), "");
@@ -82,7 +86,7 @@ fn what_was_not_measured_is_unknown() {
 }
 
 #[test]
-fn the_sides_of_a_partition_are_groups_that_reach_each_other_within() {
+fn partition_splits_nodes_into_connected_groups() {
     let mut view = healthy(5);
     probe(&mut view);
     assert_eq!(groups(&view).len(), 1);
@@ -98,13 +102,17 @@ fn the_sides_of_a_partition_are_groups_that_reach_each_other_within() {
 }
 
 #[test]
-fn what_needs_somebody_soon_is_named_with_its_figure() {
+fn maintenance_warnings_include_measured_values() {
     let mut view = healthy(3);
     probe(&mut view);
     assert!(upkeep(&view).iter().all(|one| one.beyond(&UpkeepLimits::default()).is_empty()));
     for (node, clock) in [(0, 4_100_000), (1, 4_000_000)] {
-        let link =
-            view.nodes[node].surroundings.links.iter_mut().find(|link| link.peer == NodeId(3)).expect("it is there");
+        let link = view.nodes[node]
+            .surroundings
+            .links
+            .iter_mut()
+            .find(|link| link.peer == NodeId(3))
+            .expect("the link should exist");
         link.clock = Some(ClockOffset { ahead_us: clock, error_us: 300 });
     }
     view.nodes[1].surroundings.certificate_days = Some(12);
@@ -120,13 +128,13 @@ fn what_needs_somebody_soon_is_named_with_its_figure() {
         view.nodes[node].reach = Some(Reach { version: version.to_owned(), ..Reach::default() });
     }
     let all = upkeep(&view);
-    let said: Vec<_> = all.iter().flat_map(|one| one.beyond(&UpkeepLimits::default())).collect();
-    let wanted = [
+    let text: Vec<_> = all.iter().flat_map(|one| one.beyond(&UpkeepLimits::default())).collect();
+    let expected = [
         "the disk of n1 has 300.0 MiB left",
         "a certificate of n2 expires in 12 days",
         "the clock of n3 is 4.1s ahead of the others",
     ];
-    assert_eq!(said, wanted);
+    assert_eq!(text, expected);
     let strict = UpkeepLimits { sync_us: 1_000, ..UpkeepLimits::default() };
     assert!(all[0].beyond(&strict).iter().any(|one| one.starts_with("the disk of n1 is slow")));
 }

@@ -24,7 +24,9 @@ use crate::support::views;
 /// Returns the cluster at `tenth` tenths of a second. Follower N crashes after N seconds.
 fn at(tenth: u64) -> ClusterView {
     let mut view = views::healthy(5);
-    (view.now_us, view.real_us, view.version) = (tenth * 100_000, tenth * 100_000, tenth);
+    view.now_us = tenth * 100_000;
+    view.real_us = tenth * 100_000;
+    view.version = tenth;
     for node in view.nodes.iter_mut().filter(|node| node.id.0 * 10 <= tenth && node.id != NodeId(3)) {
         node.run_state = RunState::Crashed { at_us: node.id.0 * 1_000_000 };
     }
@@ -32,13 +34,13 @@ fn at(tenth: u64) -> ClusterView {
 }
 
 fn crash(node: u64) -> ClusterEvent {
-    let what = ClusterEventKind::Note { node: NodeId(node), note: format!("n{node} goes") };
-    ClusterEvent { number: node, at_us: node * 1_000_000, what }
+    let kind = ClusterEventKind::Note { node: NodeId(node), note: format!("n{node} goes") };
+    ClusterEvent { number: node, at_us: node * 1_000_000, what: kind }
 }
 
 /// Records `tenths` views, with an event just before each of the first five full seconds.
-fn recorder(most_bytes: usize, tenths: u64) -> SessionRecorder {
-    let mut recorder = SessionRecorder::new(most_bytes);
+fn recorder(max_bytes: usize, tenths: u64) -> SessionRecorder {
+    let mut recorder = SessionRecorder::new(max_bytes);
     for tenth in 0..tenths {
         if tenth % 10 == 0 && (1..6).contains(&(tenth / 10)) {
             recorder.record(tenth * 100 - 50, Record::Event(crash(tenth / 10)));
@@ -49,20 +51,20 @@ fn recorder(most_bytes: usize, tenths: u64) -> SessionRecorder {
 }
 
 fn records(recording: &Recording) -> Vec<Recorded> {
-    recording.blocks.iter().flat_map(|block| block.records().expect("it is whole")).collect()
+    recording.blocks.iter().flat_map(|block| block.records().expect("the block should decode")).collect()
 }
 
 fn bytes(recording: &Recording) -> Vec<u8> {
     let mut bytes = Vec::new();
-    recording.write_to(&mut bytes).expect("memory takes it");
+    recording.write_to(&mut bytes).expect("writing to memory should succeed");
     bytes
 }
 
 #[test]
-fn a_recording_is_read_as_it_was_written() {
+fn recording_round_trips() {
     let recording = recorder(1 << 20, 300).recording();
     assert!(recording.blocks.len() > 2, "{}", recording.blocks.len());
-    let read = Recording::read(Path::new("x"), &bytes(&recording)).expect("it is one");
+    let read = Recording::read(Path::new("x"), &bytes(&recording)).expect("the recording should parse");
     assert_eq!((read.damaged_bytes, &read.recording), (0, &recording));
     let records = records(&recording);
     assert_eq!(records.len(), 305);
@@ -72,35 +74,36 @@ fn a_recording_is_read_as_it_was_written() {
 }
 
 #[test]
-fn the_oldest_goes_when_there_is_too_much() {
-    let whole = recorder(1 << 30, 3_000).recording();
-    let bound = bytes(&whole).len() / 4;
+fn size_limit_drops_oldest_blocks() {
+    let intact = recorder(1 << 30, 3_000).recording();
+    let bound = bytes(&intact).len() / 4;
     let kept = recorder(bound, 3_000).recording();
     assert!(bytes(&kept).len() < 2 * bound, "{} of {bound}", bytes(&kept).len());
-    assert_eq!(kept.blocks.last(), whole.blocks.last());
-    assert!(kept.span_ms().0 > whole.span_ms().0);
+    assert_eq!(kept.blocks.last(), intact.blocks.last());
+    assert!(kept.span_ms().0 > intact.span_ms().0);
 }
 
 #[test]
-fn what_is_no_recording_says_what_to_do() {
-    let read = |bytes: &[u8]| Recording::read(Path::new("x.rtd"), bytes).map(|_| ()).expect_err("it is none");
+fn invalid_file_and_newer_format_are_rejected() {
+    let read =
+        |bytes: &[u8]| Recording::read(Path::new("x.rtd"), bytes).map(|_| ()).expect_err("the file should be rejected");
     assert!(matches!(read(b"hello"), RecordingError::NoRecording { .. }));
     let mut newer = bytes(&recorder(1 << 20, 20).recording());
-    let place = "raft-tui recording\n".len();
-    newer[place] = newer[place].wrapping_add(1);
+    let index = "raft-tui recording\n".len();
+    newer[index] = newer[index].wrapping_add(1);
     let why = read(&newer).to_string();
     assert!(why.contains(&format!("in format {}", FORMAT + 1)) && why.contains("open it with that release"), "{why}");
 }
 
 /// If this test fails, a recorded type has changed. Increase `FORMAT` and rerun with `BLESS=1`.
 #[test]
-fn recordings_of_this_format_can_be_read() {
+fn golden_recording_is_readable() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/recording.rtd");
     let recording = recorder(1 << 20, 60).recording();
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, bytes(&recording)).expect("it can be written");
+        std::fs::write(&path, bytes(&recording)).expect("the golden file should be writable");
     }
-    let read = Recording::open(&path).expect("it is there");
+    let read = Recording::open(&path).expect("the golden file should be readable");
     assert_eq!(records(&read.recording), records(&recording), "a type that is recorded has changed: raise FORMAT");
 }
 
@@ -109,26 +112,26 @@ proptest! {
 
     /// Reading returns the intact blocks and never a corrupt one.
     #[test]
-    fn damage_costs_what_is_damaged(place in any::<prop::sample::Index>(), length in 1_usize..200, with in any::<u8>(), cuts in any::<bool>()) {
-        let whole = WHOLE.with(Clone::clone);
-        let mut damaged = whole.1.clone();
-        let at = place.index(damaged.len());
+    fn corruption_loses_only_affected_blocks(index in any::<prop::sample::Index>(), length in 1_usize..200, with in any::<u8>(), cuts in any::<bool>()) {
+        let intact = INTACT.with(Clone::clone);
+        let mut damaged = intact.1.clone();
+        let at = index.index(damaged.len());
         if cuts {
-            damaged.drain(at..(at + length).min(whole.1.len()));
+            damaged.drain(at..(at + length).min(intact.1.len()));
         } else {
             damaged.iter_mut().skip(at).take(length).for_each(|byte| *byte ^= with | 1);
         }
         let Ok(read) = Recording::read(Path::new("x"), &damaged) else {
-            prop_assert!(at < 40, "only damage of the beginning costs all");
+            prop_assert!(at < 40, "only header corruption should lose the whole file");
             return Ok(());
         };
-        prop_assert!(read.recording.blocks.iter().all(|block| whole.0.blocks.contains(block)));
-        prop_assert!(read.recording.blocks.len() + 2 >= whole.0.blocks.len(), "200 bytes touch two blocks at most");
+        prop_assert!(read.recording.blocks.iter().all(|block| intact.0.blocks.contains(block)));
+        prop_assert!(read.recording.blocks.len() + 2 >= intact.0.blocks.len(), "200 bytes touch two blocks at most");
     }
 }
 
 thread_local! {
-    static WHOLE: (Recording, Vec<u8>) = {
+    static INTACT: (Recording, Vec<u8>) = {
         let recording = recorder(1 << 20, 300).recording();
         let bytes = bytes(&recording);
         (recording, bytes)
@@ -143,15 +146,15 @@ fn shown(replay: &Replay) -> State {
 }
 
 #[test]
-fn each_moment_is_shown_as_it_was() {
+fn seek_restores_recorded_state() {
     let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
     for tenth in [0_u64, 7, 10, 25, 59, 60, 123, 299, 3, 298, 11] {
         replay.seek(Seek::First);
         replay.seek(Seek::By((tenth * 100).cast_signed()));
         let state = shown(&replay);
         assert_eq!(state.view.nodes, at(tenth).nodes, "{tenth}");
-        let told = state.events.lines.iter().filter(|line| line.text.contains("goes")).count() as u64;
-        assert_eq!(told, (tenth / 10).min(5), "{tenth}: only what had happened");
+        let event_count = state.events.lines.iter().filter(|line| line.text.contains("goes")).count() as u64;
+        assert_eq!(event_count, (tenth / 10).min(5), "{tenth}: only what had happened");
         assert!(state.view.past.moments.iter().all(|moment| moment.at_us <= tenth * 100_000), "{tenth}");
         replay.seek(Seek::At(tenth * 100_000));
         assert_eq!(shown(&replay).view.nodes, at(tenth).nodes, "{tenth}, by cluster time");
@@ -159,13 +162,13 @@ fn each_moment_is_shown_as_it_was() {
 }
 
 #[test]
-fn steps_go_from_event_to_event_and_back() {
+fn step_moves_between_events() {
     let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
-    let mut here = Vec::new();
-    while replay.seek(Seek::Step { forward: true }) && here.len() < 9 {
-        here.push(replay.view().version);
+    let mut versions = Vec::new();
+    while replay.seek(Seek::Step { forward: true }) && versions.len() < 9 {
+        versions.push(replay.view().version);
     }
-    assert_eq!(here, [10, 20, 30, 40, 50, 299], "the last is the end");
+    assert_eq!(versions, [10, 20, 30, 40, 50, 299], "the last is the end");
     for expected in [50, 40, 30, 20, 10, 0, 0] {
         replay.seek(Seek::Step { forward: false });
         assert_eq!(replay.view().version, expected);
@@ -173,7 +176,7 @@ fn steps_go_from_event_to_event_and_back() {
 }
 
 #[test]
-fn it_plays_at_the_wanted_speed_and_stops_at_the_end() {
+fn playback_follows_speed_and_stops_at_end() {
     let mut replay = Replay::of_file(recorder(1 << 20, 300).recording(), Grammar::default());
     replay.seek(Seek::Play);
     assert!(replay.play(1_000));
@@ -188,7 +191,7 @@ fn it_plays_at_the_wanted_speed_and_stops_at_the_end() {
 }
 
 #[test]
-fn nothing_can_be_done_to_the_past() {
+fn replay_sends_no_operations() {
     let replay = Replay::of_file(recorder(1 << 20, 60).recording(), Grammar::default());
     let mut screen = Screen::new(120, 40, views::healthy(5));
     replay.show(&mut screen.state);
@@ -200,7 +203,7 @@ fn nothing_can_be_done_to_the_past() {
 }
 
 #[test]
-fn what_came_after_a_moment_is_forgotten_and_it_goes_on_from_there() {
+fn recorder_continues_after_truncation() {
     for moment in [0, 1, 99, 100, 101, 250, 299, 400] {
         let mut recorder = recorder(1 << 20, 300);
         recorder.forget_after(moment * 100_000 + 50_000);
@@ -216,19 +219,21 @@ fn what_came_after_a_moment_is_forgotten_and_it_goes_on_from_there() {
 }
 
 #[test]
-fn each_branch_of_a_simulation_keeps_what_was_told_of_it() {
-    let (mut recorder, mut branches) = (recorder(1 << 20, 60), Branches::default());
+fn each_simulation_branch_keeps_its_events() {
+    let mut recorder = recorder(1 << 20, 60);
+    let mut branches = Branches::default();
     let mut state = Screen::new(120, 40, views::healthy(5)).story().state;
     let branch = |state: &mut State, name: &str| {
         let view = ClusterView { branch: name.into(), ..ClusterView::clone(&state.view) };
         state.view = Arc::new(view);
     };
     branch(&mut state, "main");
-    let (all, last) = (state.events.lines.len(), recorder.recording().span_ms().1);
+    let all = state.events.lines.len();
+    let last = recorder.recording().span_ms().1;
     let middle_us = state.events.lines[all / 2].at_us;
     assert!(branches.accept("main"));
     branches.go_to("other".into(), middle_us, &mut state, &mut recorder);
-    assert!(branches.accept("other") && !branches.accept("main"), "a late view of the other is no news");
+    assert!(branches.accept("other") && !branches.accept("main"), "late views of the old branch should be ignored");
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
     assert!(state.events.lines.iter().all(|line| line.at_us <= middle_us));
@@ -245,16 +250,18 @@ fn each_branch_of_a_simulation_keeps_what_was_told_of_it() {
 fn cast(seconds: u64) -> Vec<(u64, String)> {
     let mut recorder = SessionRecorder::new(1 << 30);
     for second in 0..=2 * seconds {
-        let (now_us, view) = (second * 1_000_000, at(if second < seconds { 0 } else { 10 }));
+        let now_us = second * 1_000_000;
+        let view = at(if second < seconds { 0 } else { 10 });
         recorder.record(second * 1_000, Record::View(Box::new(ClusterView { now_us, real_us: now_us, ..view })));
     }
     let mut replay = Replay::of_file(recorder.recording(), Grammar::default());
-    Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme").play(&mut replay, 100)
+    Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme should load").play(&mut replay, 100)
 }
 
 #[test]
-fn a_cast_skips_idle_time_and_shows_each_change_when_it_happens() {
-    let (short, long) = (cast(60), cast(600));
+fn cast_export_skips_idle_frames_and_keeps_timing() {
+    let short = cast(60);
+    let long = cast(600);
     assert!(long.len() < 2 * short.len(), "{} and {} frames", short.len(), long.len());
     let mut terminal = vt100::Parser::new(24.try_into().expect("rows"), 120.try_into().expect("columns"), 0);
     let crash = long.iter().find(|(_, output)| {
@@ -266,9 +273,9 @@ fn a_cast_skips_idle_time_and_shows_each_change_when_it_happens() {
 }
 
 #[test]
-fn only_an_idle_cluster_in_real_time_is_recorded_once_a_second() {
+fn only_idle_real_time_views_are_rate_limited() {
     let mut idle = ClusterView { pace: Pace::REAL, ..at(0) };
-    views::change(&mut idle.nodes[2], |own| own.metrics.applied_per_second = 0.0);
+    views::change(&mut idle.nodes[2], |report| report.metrics.applied_per_second = 0.0);
     let later = |view: &ClusterView, now_us| ClusterView { now_us, ..view.clone() };
     assert!(raft_tui::insight::is_idle(&idle));
     assert!(!is_worth_recording(&idle, &later(&idle, 50_000)));
@@ -282,11 +289,12 @@ fn only_an_idle_cluster_in_real_time_is_recorded_once_a_second() {
 }
 
 #[test]
-fn log_entries_from_a_file_are_made_short_and_safe() {
+fn loaded_log_entries_are_truncated_and_sanitized() {
     for (label, shown) in
         [("Oslo", "Oslo"), ("0123456789abc", "0123456789a…"), ("東京東京東京東", "東京東京東…"), ("a\nb", "a\\x0ab")]
     {
-        let (mut view, mut recorder) = (at(0), SessionRecorder::new(1 << 20));
+        let mut view = at(0);
+        let mut recorder = SessionRecorder::new(1 << 20);
         let content = EntryContent::Command { label: label.into(), text: "SET".into() };
         view.nodes[0].tail = [LogEntry { position: LogPosition::new(1, 1), content }].into();
         recorder.record(0, Record::View(Box::new(view)));
@@ -309,7 +317,7 @@ fn idle_views_are_kept_on_both_sides_of_an_event() {
 }
 
 #[test]
-fn an_exported_script_does_not_wait_while_the_clock_is_stopped() {
+fn exported_script_does_not_wait_while_clock_is_stopped() {
     let mut recorder = recorder(1 << 20, 2);
     for operation in ["stop", "crash n1", "resume", "heal"] {
         let line = format!("$ {operation}: done");

@@ -38,14 +38,14 @@ const FOREIGN: &str = r#"
 "#;
 
 #[test]
-fn the_log_of_another_implementation_is_seen_on_the_dashboard() {
+fn third_party_trace_is_shown_in_dashboard() {
     let mut traces = Traces::default();
     for line in FOREIGN.lines().filter(|line| !line.is_empty()) {
         traces.line(line).unwrap_or_else(|why| panic!("{line}: {why}"));
     }
     let (replay, mut screen) = screen(traces);
     let view = replay.view();
-    let node = |id: u64| view.node(NodeId(id)).expect("it is there");
+    let node = |id: u64| view.node(NodeId(id)).expect("the node should exist");
     assert_eq!((node(2).role, node(2).term, node(2).commit), (Some(Role::Leader), Some(Term(1)), Some(Index(1))));
     assert_eq!((node(1).leader, node(1).last.map(|last| last.index)), (Some(NodeId(2)), Some(Index(1))));
     assert!(!node(3).is_running(), "{:?}", node(3).run_state);
@@ -59,11 +59,12 @@ fn the_log_of_another_implementation_is_seen_on_the_dashboard() {
 }
 
 #[test]
-fn traces_of_simulated_nodes_end_where_the_nodes_did() {
+fn simulator_trace_replays_to_final_state() {
     for seed in 1..=sweep(1, 8) {
-        let (mut traces, mut applied) = (Traces::default(), Vec::new());
+        let mut traces = Traces::default();
+        let mut applied = Vec::new();
         let mut take = |line: &raft_tui::check::trace::TraceLine| {
-            let json = serde_json::to_string(&line.json()).expect("it can be written");
+            let json = serde_json::to_string(&line.json()).expect("the trace line should serialize");
             traces.line(&json).unwrap_or_else(|why| panic!("{json}: {why}"));
             if let raft_tui::check::trace::TraceRecord::Apply { at, .. } = line.record {
                 applied.push((line.node, at.index));

@@ -14,11 +14,11 @@ const SECOND: u64 = 1_000_000;
 
 /// Returns the journal of n1, which led for a minute and shut down before the session began.
 pub fn journal() -> JournalPart {
-    let entry = |before_s: u64, last: bool, what: ClusterEventKind| JournalEntry {
+    let entry = |before_s: u64, last: bool, event: ClusterEventKind| JournalEntry {
         unix_us: BEGAN_UNIX_US - before_s * SECOND,
         at_us: 0,
         last,
-        what,
+        what: event,
     };
     let node =
         |kind| ClusterEventKind::Node { node: NodeId(1), event: Event { term: Term(6), cause: Cause::Tick, kind } };
@@ -47,11 +47,11 @@ pub fn lived() -> ClusterView {
         let mut view = if (100..103).contains(&at_s) { election() } else { healthy(5) };
         let term = if at_s < 100 { 7 } else { 8 };
         for node in &mut view.nodes {
-            change(node, |own| {
-                own.status.hard_state.current_term = Term(term);
-                own.metrics.since_leader_us =
-                    own.metrics.since_leader_us.max((at_s.clamp(100, 103) - 100) % 3 * SECOND);
-                own.metrics.applied_per_second = 10.0 + (at_s % 60) as f32;
+            change(node, |report| {
+                report.status.hard_state.current_term = Term(term);
+                report.metrics.since_leader_us =
+                    report.metrics.since_leader_us.max((at_s.clamp(100, 103) - 100) % 3 * SECOND);
+                report.metrics.applied_per_second = 10.0 + (at_s % 60) as f32;
             });
         }
         if (100..140).contains(&at_s) {

@@ -26,10 +26,16 @@ pub fn probe(view: &mut ClusterView) {
 pub fn silence(view: &mut ClusterView, from: u64, to: u64, for_us: u64) {
     let lost = ProbeLoss { lost: (for_us / 1_000_000).min(32) as u8, total: 32 };
     for (here, there) in [(to, from), (from, to)] {
-        let node = view.nodes.iter_mut().find(|node| node.id == NodeId(here)).expect("it is there");
-        let link = node.surroundings.links.iter_mut().find(|link| link.peer == NodeId(there)).expect("it is probed");
+        let node = view.nodes.iter_mut().find(|node| node.id == NodeId(here)).expect("the node should exist");
+        let link = node
+            .surroundings
+            .links
+            .iter_mut()
+            .find(|link| link.peer == NodeId(there))
+            .expect("the link should have probe measurements");
         if here == to {
-            (link.heard_at_us, link.lost_from) = (Some(100_000_000 - for_us), lost);
+            link.heard_at_us = Some(100_000_000 - for_us);
+            link.lost_from = lost;
         } else {
             link.lost_to = lost;
         }

@@ -113,10 +113,13 @@ pub fn follower(number: u64) -> NodeView {
 
 /// Modifies a node's report and rebuilds its view.
 pub fn change(node: &mut NodeView, change: impl FnOnce(&mut OwnReport)) {
-    let mut own = *node.own.take().expect("it has reported");
-    change(&mut own);
-    let (reach, surroundings, reported_us) = (node.reach.take(), node.surroundings.clone(), node.reported_us);
-    *node = NodeView { reach, surroundings, reported_us, ..NodeView::new(node.id, node.run_state.clone(), Some(own)) };
+    let mut report = *node.own.take().expect("the node should have a native report");
+    change(&mut report);
+    let reach = node.reach.take();
+    let surroundings = node.surroundings.clone();
+    let reported_us = node.reported_us;
+    *node =
+        NodeView { reach, surroundings, reported_us, ..NodeView::new(node.id, node.run_state.clone(), Some(report)) };
 }
 
 fn peer(number: u64, last: u64) -> PeerStatus {
@@ -134,21 +137,21 @@ fn peer(number: u64, last: u64) -> PeerStatus {
 }
 
 /// Returns the leader of term 7 in a cluster of the given size.
-pub fn leader(number: u64, of: u64) -> NodeView {
+pub fn leader(number: u64, count: u64) -> NodeView {
     let mut node = follower(number);
-    change(&mut node, |own| {
-        own.status.role = Role::Leader;
-        own.status.hard_state.voted_for = Some(id(number));
-        own.status.leader = Some(id(number));
-        own.status.heartbeat_in = 3;
-        own.status.peers = (1..=of).filter(|other| *other != number).map(|other| peer(other, 131)).collect();
-        own.metrics.in_per_second = 80.2;
-        own.metrics.out_per_second = 81.0;
-        own.metrics.durable_latency = Latency { p50_us: Some(18_000), p99_us: Some(29_000) };
-        own.metrics.apply_latency = Latency { p50_us: Some(31_200), p99_us: Some(48_900) };
-        own.metrics.commit_latency = Latency { p50_us: Some(31_000), p99_us: Some(48_000) };
-        own.metrics.applied_per_second = 9.8;
-        own.metrics.since_leader_us = 30_000;
+    change(&mut node, |report| {
+        report.status.role = Role::Leader;
+        report.status.hard_state.voted_for = Some(id(number));
+        report.status.leader = Some(id(number));
+        report.status.heartbeat_in = 3;
+        report.status.peers = (1..=count).filter(|other| *other != number).map(|other| peer(other, 131)).collect();
+        report.metrics.in_per_second = 80.2;
+        report.metrics.out_per_second = 81.0;
+        report.metrics.durable_latency = Latency { p50_us: Some(18_000), p99_us: Some(29_000) };
+        report.metrics.apply_latency = Latency { p50_us: Some(31_200), p99_us: Some(48_900) };
+        report.metrics.commit_latency = Latency { p50_us: Some(31_000), p99_us: Some(48_000) };
+        report.metrics.applied_per_second = 9.8;
+        report.metrics.since_leader_us = 30_000;
     });
     node
 }
@@ -207,15 +210,20 @@ pub fn in_session(mut view: ClusterView, change: impl FnOnce(&mut SessionView)) 
 pub fn fresh() -> ClusterView {
     let mut view = healthy(5);
     for node in &mut view.nodes {
-        let mut own = report(node.id.0);
-        own.status.hard_state = HardState { current_term: Term(0), voted_for: None };
-        own.status.leader = None;
-        (own.status.first_index, own.status.last) = (Index(1), LogPosition::ZERO);
-        (own.status.durable, own.status.commit, own.status.applied) = (Index(0), Index(0), Index(0));
-        (own.status.snapshot, own.status.log_bytes, own.status.digest) = (Index(0), 0, Digest(0));
-        own.status.terms.clear();
-        own.metrics = Metrics { elections: 1, since_leader_us: 80_000, ..Metrics::default() };
-        *node = NodeView::new(node.id, RunState::Running, Some(own));
+        let mut native = report(node.id.0);
+        native.status.hard_state = HardState { current_term: Term(0), voted_for: None };
+        native.status.leader = None;
+        native.status.first_index = Index(1);
+        native.status.last = LogPosition::ZERO;
+        native.status.durable = Index(0);
+        native.status.commit = Index(0);
+        native.status.applied = Index(0);
+        native.status.snapshot = Index(0);
+        native.status.log_bytes = 0;
+        native.status.digest = Digest(0);
+        native.status.terms.clear();
+        native.metrics = Metrics { elections: 1, since_leader_us: 80_000, ..Metrics::default() };
+        *node = NodeView::new(node.id, RunState::Running, Some(native));
     }
     view.nodes[4] = NodeView::new(id(5), RunState::Starting, None);
     view.now_us = 80_000;
@@ -228,26 +236,30 @@ pub fn fresh() -> ClusterView {
 pub fn busy() -> ClusterView {
     let mut view = healthy(5);
     for node in &mut view.nodes {
-        change(node, |own| (own.status.commit, own.status.applied) = (Index(128), Index(128)));
+        change(node, |report| (report.status.commit, report.status.applied) = (Index(128), Index(128)));
     }
-    change(&mut view.nodes[0], |own| own.status.applied = Index(127));
-    change(&mut view.nodes[1], |own| {
-        let slow = &mut own.status;
-        (slow.last, slow.durable, slow.applied) = (LogPosition::new(129, 7), Index(129), Index(125));
-        own.metrics.sync.p99_us = Some(61_000);
+    change(&mut view.nodes[0], |report| report.status.applied = Index(127));
+    change(&mut view.nodes[1], |report| {
+        let slow = &mut report.status;
+        slow.last = LogPosition::new(129, 7);
+        slow.durable = Index(129);
+        slow.applied = Index(125);
+        report.metrics.sync.p99_us = Some(61_000);
     });
-    change(&mut view.nodes[2], |own| {
-        own.status.durable = Index(130);
-        own.status.peers[1] = PeerStatus { in_flight_messages: 2, in_flight_bytes: 120, ..peer(2, 127) };
-        own.status.peers[3] = PeerStatus { mode: ProgressMode::Probe, silent_ticks: 240, ..peer(5, 117) };
+    change(&mut view.nodes[2], |report| {
+        report.status.durable = Index(130);
+        report.status.peers[1] = PeerStatus { in_flight_messages: 2, in_flight_bytes: 120, ..peer(2, 127) };
+        report.status.peers[3] = PeerStatus { mode: ProgressMode::Probe, silent_ticks: 240, ..peer(5, 117) };
     });
     view.nodes[4].run_state = RunState::Crashed { at_us: view.real_us - 12_400_000 };
-    change(&mut view.nodes[4], |own| {
-        let down = &mut own.status;
+    change(&mut view.nodes[4], |report| {
+        let down = &mut report.status;
         down.hard_state = HardState { current_term: Term(6), voted_for: Some(id(1)) };
         down.leader = Some(id(1));
-        (down.last, down.durable) = (LogPosition::new(117, 6), Index(117));
-        (down.commit, down.applied) = (Index(117), Index(117));
+        down.last = LogPosition::new(117, 6);
+        down.durable = Index(117);
+        down.commit = Index(117);
+        down.applied = Index(117);
         down.terms = runs(&[(97, 5), (104, 6)]);
         down.digest = Digest(0x1140_77aa << 96);
     });
@@ -276,18 +288,22 @@ pub fn busy() -> ClusterView {
 pub fn replacing(is_joint: bool) -> ClusterView {
     let mut view = healthy(6);
     view.nodes.remove(4);
-    change(&mut view.nodes[2], |own| own.status.peers.retain(|peer| peer.id != id(5)));
-    let step = |members: Configuration, changes: &[MemberChange]| members.changed(changes).expect("it can be changed");
+    change(&mut view.nodes[2], |report| report.status.peers.retain(|peer| peer.id != id(5)));
+    let step = |members: Configuration, changes: &[MemberChange]| {
+        members.changed(changes).expect("the membership change should be valid")
+    };
     let without = step(Configuration::first(5), &[MemberChange::Remove(id(5))]).after_joint();
     let added = step(without, &[MemberChange::Add { node: id(6), address: String::new() }]);
     view.members = if is_joint {
         step(added, &[MemberChange::Promote(id(6)), MemberChange::Remove(id(2))]).at(Index(130))
     } else {
-        change(&mut view.nodes[2], |own| own.status.peers[3] = peer(6, 88));
-        change(&mut view.nodes[4], |own| {
-            (own.status.last, own.status.durable) = (LogPosition::new(88, 6), Index(88));
-            (own.status.commit, own.status.applied) = (Index(88), Index(88));
-            own.status.terms = runs(&[(1, 5)]);
+        change(&mut view.nodes[2], |report| report.status.peers[3] = peer(6, 88));
+        change(&mut view.nodes[4], |report| {
+            report.status.last = LogPosition::new(88, 6);
+            report.status.durable = Index(88);
+            report.status.commit = Index(88);
+            report.status.applied = Index(88);
+            report.status.terms = runs(&[(1, 5)]);
         });
         added.at(Index(128))
     };
@@ -302,25 +318,25 @@ pub fn election() -> ClusterView {
     let mut view = healthy(5);
     let down = &mut view.nodes[2];
     down.run_state = RunState::Crashed { at_us: view.real_us - 2_100_000 };
-    change(&mut view.nodes[3], |own| {
-        own.status.role = Role::Candidate;
-        own.status.hard_state = HardState { current_term: Term(8), voted_for: Some(id(4)) };
-        own.status.leader = None;
-        own.status.votes = vec![id(4), id(1)];
+    change(&mut view.nodes[3], |report| {
+        report.status.role = Role::Candidate;
+        report.status.hard_state = HardState { current_term: Term(8), voted_for: Some(id(4)) };
+        report.status.leader = None;
+        report.status.votes = vec![id(4), id(1)];
     });
-    change(&mut view.nodes[0], |own| {
-        own.status.hard_state = HardState { current_term: Term(8), voted_for: Some(id(4)) };
-        own.status.leader = None;
+    change(&mut view.nodes[0], |report| {
+        report.status.hard_state = HardState { current_term: Term(8), voted_for: Some(id(4)) };
+        report.status.leader = None;
     });
-    change(&mut view.nodes[1], |own| {
-        own.status.leader = None;
-        own.status.role = Role::PreCandidate;
-        own.status.votes = vec![id(2)];
+    change(&mut view.nodes[1], |report| {
+        report.status.leader = None;
+        report.status.role = Role::PreCandidate;
+        report.status.votes = vec![id(2)];
     });
     view.clients.applied_per_second = 0.0;
     view.clients.waiting = 2;
     for node in &mut view.nodes {
-        change(node, |own| own.metrics.since_leader_us = 240_000);
+        change(node, |report| report.metrics.since_leader_us = 240_000);
     }
     view
 }
@@ -328,14 +344,14 @@ pub fn election() -> ClusterView {
 /// Returns a cluster whose leader, n3, has received no response for five seconds.
 pub fn deaf() -> ClusterView {
     let mut view = healthy(5);
-    change(&mut view.nodes[2], |own| {
-        own.status.peers.iter_mut().for_each(|peer| peer.silent_ticks = 500);
-        own.metrics.since_leader_us = 5_000_000;
+    change(&mut view.nodes[2], |report| {
+        report.status.peers.iter_mut().for_each(|peer| peer.silent_ticks = 500);
+        report.metrics.since_leader_us = 5_000_000;
     });
     for node in [0, 1, 3, 4] {
-        change(&mut view.nodes[node], |own| {
-            own.status.leader = None;
-            own.metrics.since_leader_us = 5_000_000;
+        change(&mut view.nodes[node], |report| {
+            report.status.leader = None;
+            report.metrics.since_leader_us = 5_000_000;
         });
     }
     view
@@ -348,23 +364,26 @@ pub fn partitioned() -> ClusterView {
         status.hard_state.current_term = Term(6);
         status.terms = runs(&[(97, 5), (104, 6)]);
         status.last = LogPosition::new(126, 6);
-        (status.durable, status.commit, status.applied) = (Index(126), Index(122), Index(122));
+        status.durable = Index(126);
+        status.commit = Index(122);
+        status.applied = Index(122);
         status.digest = Digest(0x77de_0042 << 96);
     };
     view.nodes[0] = leader(1, 5);
-    change(&mut view.nodes[0], |own| {
-        cut_off(&mut own.status);
+    change(&mut view.nodes[0], |report| {
+        cut_off(&mut report.status);
         let silent = |number| PeerStatus { silent_ticks: 29, mode: ProgressMode::Probe, ..peer(number, 122) };
-        own.status.peers = vec![peer(2, 126), silent(3), silent(4), silent(5)];
+        report.status.peers = vec![peer(2, 126), silent(3), silent(4), silent(5)];
     });
-    change(&mut view.nodes[1], |own| {
-        cut_off(&mut own.status);
-        own.status.hard_state.voted_for = Some(id(1));
-        own.status.leader = Some(id(1));
+    change(&mut view.nodes[1], |report| {
+        cut_off(&mut report.status);
+        report.status.hard_state.voted_for = Some(id(1));
+        report.status.leader = Some(id(1));
     });
-    change(&mut view.nodes[2], |own| {
-        for (place, number) in [(0, 1), (1, 2)] {
-            own.status.peers[place] = PeerStatus { mode: ProgressMode::Probe, silent_ticks: 310, ..peer(number, 122) };
+    change(&mut view.nodes[2], |report| {
+        for (index, number) in [(0, 1), (1, 2)] {
+            report.status.peers[index] =
+                PeerStatus { mode: ProgressMode::Probe, silent_ticks: 310, ..peer(number, 122) };
         }
     });
     view.faults = vec![ActiveFault {
@@ -391,30 +410,36 @@ pub fn partitioned() -> ClusterView {
 /// failed.
 pub fn broken_disks() -> ClusterView {
     let mut view = healthy(5);
-    change(&mut view.nodes[0], |own| {
-        let status = &mut own.status;
+    change(&mut view.nodes[0], |report| {
+        let status = &mut report.status;
         status.receiving = Some((71_000, 100_000));
-        (status.last, status.first_index) = (LogPosition::ZERO, Index(1));
-        (status.applied, status.commit, status.durable) = (Index(0), Index(0), Index(0));
+        status.last = LogPosition::ZERO;
+        status.first_index = Index(1);
+        status.applied = Index(0);
+        status.commit = Index(0);
+        status.durable = Index(0);
         status.terms = Vec::new();
         status.snapshot = Index(0);
     });
-    change(&mut view.nodes[1], |own| {
-        let status = &mut own.status;
+    change(&mut view.nodes[1], |report| {
+        let status = &mut report.status;
         status.quarantined = true;
         status.epoch = Epoch(2);
         status.last = LogPosition::new(119, 6);
         status.terms = runs(&[(97, 5), (104, 6)]);
-        (status.applied, status.commit, status.durable) = (Index(110), Index(110), Index(119));
-        own.notes = vec![String::from("the store promised 131 and holds 119: quarantined until the leader refills it")];
+        status.applied = Index(110);
+        status.commit = Index(110);
+        status.durable = Index(119);
+        report.notes =
+            vec![String::from("the store promised 131 and holds 119: quarantined until the leader refills it")];
     });
-    change(&mut view.nodes[2], |own| {
+    change(&mut view.nodes[2], |report| {
         let sending = PeerStatus { mode: ProgressMode::Snapshot, snapshot: Some((71_000, 100_000)), ..peer(1, 0) };
-        own.status.peers[0] = PeerStatus { match_index: Index(0), ..sending };
-        own.status.peers[1].counted = false;
-        own.status.last = LogPosition::new(133, 7);
-        own.status.durable = Index(133);
-        own.metrics.uncommitted_us = Some(4_200_000);
+        report.status.peers[0] = PeerStatus { match_index: Index(0), ..sending };
+        report.status.peers[1].counted = false;
+        report.status.last = LogPosition::new(133, 7);
+        report.status.durable = Index(133);
+        report.metrics.uncommitted_us = Some(4_200_000);
     });
     let why = "the disk refused a write (input/output error): restart n4 when it is repaired";
     view.nodes[3].run_state = RunState::Halted { why: String::from(why) };
@@ -464,9 +489,9 @@ pub fn half_heard() -> ClusterView {
     let why = String::from("connection refused");
     view.nodes[4].run_state = RunState::Unreachable { since_us: view.real_us - 12_400_000, why };
     view.nodes[4].reach = Some(reach(5, 12_900_000));
-    change(&mut view.nodes[4], |own| {
-        own.status.last = LogPosition::new(117, 6);
-        own.status.terms = runs(&[(97, 5), (104, 6)]);
+    change(&mut view.nodes[4], |report| {
+        report.status.last = LogPosition::new(117, 6);
+        report.status.terms = runs(&[(97, 5), (104, 6)]);
     });
     board::unheard(&mut view, 2, "no reports from n2 and n5 for 12s");
     let alarm = |node, text: &str| Alarm::new(id(node), String::from(text));
@@ -523,14 +548,14 @@ pub fn never_heard() -> ClusterView {
     };
     board::unheard(&mut view, 1, "no reports from n5");
     // The leader has no progress record for n5 either.
-    change(&mut view.nodes[2], |own| {
-        own.status.peers.pop();
+    change(&mut view.nodes[2], |report| {
+        report.status.peers.pop();
     });
     view
 }
 
-fn happened(number: u64, at_us: u64, what: ClusterEventKind) -> Observation {
-    Observation::Event(Arc::new(ClusterEvent { number, at_us, what }))
+fn cluster_event(number: u64, at_us: u64, kind: ClusterEventKind) -> Observation {
+    Observation::Event(Arc::new(ClusterEvent { number, at_us, what: kind }))
 }
 
 fn in_node(node: u64, term: u64, cause: Cause, kind: EventKind) -> ClusterEventKind {
@@ -545,20 +570,28 @@ fn message(from: u64, number: u64, kind: MessageKind) -> Cause {
 fn takeover() -> Vec<Observation> {
     let vote = MessageKind::RequestVoteReply;
     vec![
-        happened(
+        cluster_event(
             1,
             29_310_000,
             ClusterEventKind::RunState { node: id(1), run_state: RunState::Crashed { at_us: 146_000_000 } },
         ),
-        happened(2, 29_560_000, in_node(3, 6, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 25 })),
-        happened(3, 29_560_000, in_node(3, 6, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(7) })),
-        happened(4, 29_590_000, in_node(3, 7, message(2, 88, MessageKind::PreVoteReply), EventKind::BecameCandidate)),
-        happened(
+        cluster_event(2, 29_560_000, in_node(3, 6, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 25 })),
+        cluster_event(
+            3,
+            29_560_000,
+            in_node(3, 6, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(7) }),
+        ),
+        cluster_event(
+            4,
+            29_590_000,
+            in_node(3, 7, message(2, 88, MessageKind::PreVoteReply), EventKind::BecameCandidate),
+        ),
+        cluster_event(
             5,
             29_620_000,
             in_node(2, 7, message(3, 40, MessageKind::RequestVote), EventKind::Voted { candidate: id(3) }),
         ),
-        happened(
+        cluster_event(
             6,
             29_640_000,
             in_node(
@@ -568,7 +601,7 @@ fn takeover() -> Vec<Observation> {
                 EventKind::VoteCounted { from: id(2), granted: true, pre: false, have: 2, need: 3 },
             ),
         ),
-        happened(
+        cluster_event(
             7,
             29_650_000,
             in_node(
@@ -578,8 +611,8 @@ fn takeover() -> Vec<Observation> {
                 EventKind::VoteCounted { from: id(4), granted: true, pre: false, have: 3, need: 3 },
             ),
         ),
-        happened(8, 29_650_000, in_node(3, 7, message(4, 71, vote), EventKind::BecameLeader)),
-        happened(
+        cluster_event(8, 29_650_000, in_node(3, 7, message(4, 71, vote), EventKind::BecameLeader)),
+        cluster_event(
             9,
             29_690_000,
             in_node(
@@ -589,14 +622,14 @@ fn takeover() -> Vec<Observation> {
                 EventKind::BecameFollower { leader: Some(id(3)) },
             ),
         ),
-        happened(10, 30_100_000, ClusterEventKind::Faults { what: String::from("n3>n2 is delayed by 80ms") }),
-        happened(11, 33_000_000, ClusterEventKind::RunState { node: id(1), run_state: RunState::Running }),
-        happened(
+        cluster_event(10, 30_100_000, ClusterEventKind::Faults { what: String::from("n3>n2 is delayed by 80ms") }),
+        cluster_event(11, 33_000_000, ClusterEventKind::RunState { node: id(1), run_state: RunState::Running }),
+        cluster_event(
             12,
             33_010_000,
             in_node(1, 6, Cause::Boot, EventKind::SteppedDown { why: StepDownReason::HigherTerm }),
         ),
-        happened(
+        cluster_event(
             13,
             33_120_000,
             in_node(
@@ -615,12 +648,12 @@ pub fn story() -> Vec<Observation> {
     for step in 0..12u64 {
         let at_us = 34_000_000 + step * 640_000;
         let index = Index(120 + step);
-        out.push(happened(
+        out.push(cluster_event(
             14 + 2 * step,
             at_us,
             in_node(3, 7, message(4, 80 + step, MessageKind::AppendEntriesReply), EventKind::Committed { index }),
         ));
-        out.push(happened(
+        out.push(cluster_event(
             15 + 2 * step,
             at_us + 4_000,
             ClusterEventKind::Applied {
@@ -631,7 +664,7 @@ pub fn story() -> Vec<Observation> {
             },
         ));
     }
-    out.push(happened(
+    out.push(cluster_event(
         40,
         41_790_000,
         ClusterEventKind::Dropped { from: id(3), to: id(2), kind: MessageKind::AppendEntries, count: 4 },
@@ -666,7 +699,7 @@ pub fn hostile(text: &str) -> ClusterView {
     text.clone_into(&mut view.data_dir);
     text.clone_into(&mut view.faults[0].text);
     view.nodes[3].run_state = RunState::Halted { why: text.to_owned() };
-    change(&mut view.nodes[0], |own| own.notes = vec![text.to_owned()]);
+    change(&mut view.nodes[0], |report| report.notes = vec![text.to_owned()]);
     view
 }
 
@@ -682,7 +715,7 @@ pub fn hostile_attached(text: &str) -> ClusterView {
         let reach = node.reach.get_or_insert_default();
         text.clone_into(&mut reach.address);
         text.clone_into(&mut reach.version);
-        change(node, |own| own.notes = vec![text.to_owned()]);
+        change(node, |report| report.notes = vec![text.to_owned()]);
     }
     view.nodes[4].run_state = RunState::Unreachable { since_us: 0, why: text.to_owned() };
     view.alarms = vec![Alarm::new(id(1), text.to_owned()), Alarm::new(id(4), text.to_owned())];
