@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::evidence::Evidence;
-use super::indirect::{is_lost_by_peers, is_up_by_peers};
+use super::evidence::{is_lost_by_peers, is_up_by_peers};
 use super::{Hold, NextStep, Presence, Reachability, Verdict, answer, link, presence, up, verdict};
 use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, Topic};
 use crate::util::text::safe;
@@ -51,13 +51,13 @@ fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
     let id = node.id;
     let leader = view.leader().map(|leader| leader.id).filter(|leader| *leader != node.id);
     if let Some(cause) = Evidence::of(view).causes(node).first() {
-        return Some(super::causes::describe_cause(*cause, &id.to_string(), true));
+        return Some(super::text::reason::describe_cause(*cause, &id.to_string(), true));
     }
     if is_up_by_peers(view, node) {
         return None;
     }
     if node.failure().is_none() && is_lost_by_peers(node) {
-        return Some(super::words::describe_problems(&[(id, Hold::Lost)]));
+        return Some(super::text::reason::describe_problems(&[(id, Hold::Lost)]));
     }
     if let RunState::Unreachable { why: reason, .. } = &node.run_state {
         let failure =

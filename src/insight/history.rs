@@ -6,14 +6,20 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::diagnose::explain;
 use super::evidence::Evidence;
-use super::explain::explain;
-use super::verdict::{Verdict, verdict};
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Interruption, OutageParts, Past, PastLag, PastLeader};
-use crate::raft::{EventKind, Index};
+use super::verdict::{Verdict, as_running, verdict};
+use crate::model::milestones::JournalPart;
+use crate::model::{
+    Before, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Interruption, Latency, OutageParts, Past,
+    PastFault, PastLag, PastLeader, PastMoment, RunState,
+};
+use crate::raft::{EventKind, Index, NodeId};
 
 const LEADERS_MAX: usize = 64;
+
 const INTERRUPTIONS_MAX: usize = 16;
+
 const MARKS_MAX: usize = 64;
 
 /// A commit's time is recorded if no other commit occurred in this preceding interval.
@@ -21,6 +27,24 @@ const COMMIT_GAP_US: u64 = 100_000;
 
 /// Shorter write pauses are not recorded as outages. A new leader's first commit takes this long.
 const OUTAGE_MIN_US: u64 = 50_000;
+
+/// The cluster time covered by one timeline sample.
+const SAMPLE_INTERVAL_US: u64 = 1_000_000;
+
+/// The maximum number of timeline samples kept, which covers one hour.
+const SAMPLES_MAX: usize = 3_600;
+
+/// The maximum number of past faults kept.
+const FAULTS_MAX: usize = 128;
+
+/// The cluster time covered by the recent write statistics.
+const RECENT_WINDOW_US: u64 = 60_000_000;
+
+/// The maximum number of journal events kept. The oldest are dropped first.
+const EVENTS_MAX: usize = 2_000;
+
+/// Identical fault events within this interval count as one fault that reached several nodes.
+const DUPLICATE_WINDOW_US: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
@@ -33,12 +57,12 @@ enum Mark {
 /// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    pub(super) past: Arc<Past>,
+    past: Arc<Past>,
     marks: VecDeque<(u64, Mark)>,
     committed_us: u64,
 }
 
-pub(super) fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
+fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
     if list.len() == max {
         list.remove(0);
     }
@@ -163,6 +187,82 @@ impl History {
         }
         Some(outage)
     }
+
+    fn record_sample(&mut self, view: &ClusterView) {
+        let now = sample(&as_running(view));
+        let past = Arc::make_mut(&mut self.past);
+        past.now = match past.now.take() {
+            Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.joined(&now)),
+            Some(over) => {
+                let moments = Arc::make_mut(&mut past.moments);
+                if moments.len() == SAMPLES_MAX {
+                    moments.pop_front();
+                }
+                moments.push_back(over);
+                Some(now)
+            }
+            None => Some(now),
+        };
+    }
+
+    /// Records when each injected fault and each node outage begins and ends.
+    fn record_faults(&mut self, view: &ClusterView) {
+        let texts = view.faults.iter().map(|fault| fault.text.clone());
+        let gone = view.nodes.iter().filter_map(|node| match node.run_state {
+            RunState::Crashed { .. }
+            | RunState::Halted { .. }
+            | RunState::Paused
+            | RunState::Sealed
+            | RunState::Unreachable { .. } => Some(format!("{} {}", node.id, node.run_state.name())),
+            RunState::Connecting | RunState::Starting | RunState::Running => None,
+        });
+        let now: Vec<_> = texts.chain(gone).collect();
+        let is_open = |fault: &&PastFault| fault.ended_us.is_none();
+        let open: Vec<_> = self.past.faults.iter().filter(is_open).map(|fault| fault.text.clone()).collect();
+        if now.iter().all(|text| open.contains(text)) && open.iter().all(|text| now.contains(text)) {
+            return;
+        }
+        let faults = &mut Arc::make_mut(&mut self.past).faults;
+        for fault in faults.iter_mut().filter(|fault| fault.ended_us.is_none() && !now.contains(&fault.text)) {
+            fault.ended_us = Some(view.now_us);
+        }
+        for text in now.into_iter().filter(|text| !open.contains(text)) {
+            push_bounded(faults, PastFault { text, began_us: view.now_us, ended_us: None }, FAULTS_MAX);
+        }
+    }
+
+    /// Adds a node's journal, which was received at `now_unix_us`. Entries after the session's
+    /// start at `began_unix_us` are skipped, because the session observed those directly.
+    ///
+    /// Clocks differ between machines, so the journal includes its machine's current time, which is
+    /// used to convert its timestamps to the local clock.
+    pub fn journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
+        let JournalPart { now_unix_us: of_node, entries, missing } = part;
+        let before = self.before();
+        before.known.push(node);
+        before.missing = before.missing.saturating_add(missing);
+        for entry in entries {
+            let unix_us = entry.unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
+            if unix_us < began_unix_us {
+                let since_us = began_unix_us - unix_us;
+                let happened = ClusterEvent { number: 0, at_us: entry.at_us, what: entry.what };
+                before.events.push(EarlierEvent { since_us, unix_us, last: entry.last, happened });
+            }
+        }
+        before.events.sort_by_key(|event| event.unix_us);
+        dedup_faults(&mut before.events);
+        let too_many = before.events.len().saturating_sub(EVENTS_MAX);
+        before.events.drain(..too_many);
+    }
+
+    /// Records that a node keeps no journal, or runs a version without journals.
+    pub fn no_journal(&mut self, node: NodeId) {
+        self.before().unknown.push(node);
+    }
+
+    fn before(&mut self) -> &mut Before {
+        Arc::make_mut(&mut Arc::make_mut(&mut self.past).before)
+    }
 }
 
 /// Whether any node has committed anything since it started.
@@ -177,10 +277,73 @@ fn without_history(view: &ClusterView) -> Arc<ClusterView> {
 
 impl Evidence<'_> {
     /// Estimates the cluster time that a lagging node needs to catch up.
-    pub(super) fn catches_up_in_us(&self, node: crate::raft::NodeId, entries: u64) -> Option<u64> {
+    pub(super) fn catches_up_in_us(&self, node: NodeId, entries: u64) -> Option<u64> {
         let most = self.view.past.lags.iter().find(|lag| lag.node == node)?;
         let took_us = self.view.now_us.saturating_sub(most.at_us);
         let done = most.entries.checked_sub(entries).filter(|done| *done > 0)?;
         Some(u64::try_from(u128::from(took_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))
     }
+}
+
+fn sample(view: &ClusterView) -> PastMoment {
+    let leader = view.leader();
+    let verdict = verdict(view);
+    let (per_second, latency) = match verdict {
+        Verdict::Ok { per_second, latency } => (per_second, Some(latency)),
+        Verdict::Idle => (Some(0.0), None),
+        Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => (None, None),
+    };
+    let is_written = per_second.is_some_and(|per_second| per_second > 0.0);
+    // Without current writes, the reported latency is outdated.
+    let latency = latency.filter(|_| is_written).unwrap_or_default();
+    PastMoment {
+        at_us: view.now_us,
+        unix_us: view.unix_us,
+        writes: verdict.word(),
+        term: view.nodes.iter().filter_map(|node| node.term).max(),
+        leader: leader.map(|leader| leader.id),
+        per_second,
+        latency,
+    }
+}
+
+/// Recent write statistics across all clients.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Lately {
+    /// The average number of commands applied per second.
+    pub per_second: f32,
+    /// The median of the per-second p50 latencies, and the maximum of the per-second p99 latencies.
+    pub latency: Latency,
+    /// The write rate of each observed second, oldest first.
+    pub rates: Vec<f32>,
+}
+
+/// Returns write statistics for the last minute of cluster time, or `None` if there were no writes.
+#[must_use]
+pub fn lately(view: &ClusterView) -> Option<Lately> {
+    let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
+    let moments = view.past.moments.iter().rev().take_while(|sample| sample.at_us >= from_us);
+    let mut moments: Vec<_> = view.past.now.iter().chain(moments).collect();
+    moments.reverse();
+    // Samples taken during a stall have no rate and count as zero.
+    let rates: Vec<_> = moments.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
+    let per_second = rates.iter().sum::<f32>() / rates.len().max(1) as f32;
+    let mut usual: Vec<_> = moments.iter().filter_map(|sample| sample.latency.p50_us).collect();
+    usual.sort_unstable();
+    let p50_us = usual.get(usual.len() / 2).copied();
+    let p99_us = moments.iter().filter_map(|sample| sample.latency.p99_us).max();
+    (per_second > 0.0).then_some(Lately { per_second, latency: Latency { p50_us, p99_us }, rates })
+}
+
+fn dedup_faults(events: &mut Vec<EarlierEvent>) {
+    let mut recent: Vec<(u64, String)> = Vec::new();
+    events.retain(|event| {
+        let ClusterEventKind::Faults { what: text } = &event.happened.what else { return true };
+        recent.retain(|(at, _)| event.unix_us.saturating_sub(*at) < DUPLICATE_WINDOW_US);
+        let is_new = !recent.iter().any(|(_, known)| known == text);
+        if is_new {
+            recent.push((event.unix_us, text.clone()));
+        }
+        is_new
+    });
 }

@@ -19,12 +19,11 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use super::entries::first_of_own_term;
-use super::evidence::Evidence;
-use super::indirect::is_lost_by_peers;
-use super::reason::Hold;
+use super::diagnose::entries::first_of_own_term;
+use super::diagnose::reason::Hold;
+use super::evidence::{Evidence, is_lost_by_peers, up};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, ReadProbe, VerdictWord,
+    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, VerdictWord,
 };
 use crate::raft::NodeId;
 use crate::util::units::{age, rate};
@@ -285,4 +284,22 @@ pub fn waiting_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
     let open = view.past.interruptions.last().filter(|last| last.ended_us.is_none() && !status.is_good());
     status.for_us().or_else(|| open.map(|open| view.now_us.saturating_sub(open.began_us)))
+}
+
+/// Whether the cluster is healthy, has no client activity and runs in real time.
+#[must_use]
+pub fn is_idle(view: &ClusterView) -> bool {
+    view.pace == Pace::REAL && is_quiet(view)
+}
+
+/// Whether the cluster is healthy and inactive, so that only timers and heartbeat counts change.
+#[must_use]
+pub fn is_quiet(view: &ClusterView) -> bool {
+    let applied = view.leader().and_then(|leader| leader.applied);
+    view.faults.is_empty()
+        && view.load.is_none()
+        && view.clients.waiting == 0
+        && view.nodes.iter().all(|node| node.is_running() && node.applied == applied && !node.is_stale())
+        && verdict(view) == Verdict::Idle
+        && up(view) == Some(view.nodes.len())
 }

@@ -4,7 +4,7 @@
 //! [`COLUMNS`] only if the member names are too long.
 
 use super::status::run_state_reason;
-use crate::insight::upkeep::missing_sources;
+use crate::insight::maintenance::missing_sources;
 use crate::insight::{self, Presence, Reason, presence, summary};
 use crate::model::narrate::safe;
 use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, SafetyVerdict, SessionMode, Topic};

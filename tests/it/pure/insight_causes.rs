@@ -357,7 +357,7 @@ fn state_is_unknown_when_all_polls_fail() {
 
 /// Extracts the names of all `Reason` variants from the source code.
 fn names() -> Vec<String> {
-    let source = include_str!("../../../src/insight/reason.rs");
+    let source = include_str!("../../../src/insight/diagnose/reason.rs");
     let names = source
         .split("impl Reason")
         .nth(1)

@@ -1,8 +1,8 @@
 //! Detects members that hold different data or serve a second cluster. These problems take priority
 //! over all other advice.
 
-use super::evidence::Evidence;
 use super::next_step::NextStep;
+use crate::insight::evidence::Evidence;
 use crate::model::{AlarmKind, ClusterView, NodeView, Repair};
 use crate::raft::{NodeId, format_node_ids};
 
@@ -11,7 +11,7 @@ impl Evidence<'_> {
         self.view.alarms.iter().any(|alarm| alarm.about == node && alarm.kind == *kind)
     }
 
-    pub(super) fn has_diverged(&self, node: NodeId) -> bool {
+    pub(crate) fn has_diverged(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
     }
 

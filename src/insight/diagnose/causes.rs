@@ -1,45 +1,14 @@
 //! Ranks and describes the problems reported by external Raft implementations.
 
-use super::evidence::{Evidence, Presence};
 use super::next_step::NextStep;
 use super::reason::Hold;
+use crate::insight::evidence::{Evidence, Presence};
 use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair};
 use crate::raft::NodeId;
 
-pub(super) fn describe_cause(cause: Cause, names: &str, is_singular: bool) -> String {
-    let (is, has) = if is_singular { ("is", "has") } else { ("are", "have") };
-    match cause {
-        Cause::PeerCertificate => format!("the peer certificate of {names} is not valid"),
-        Cause::PeerAddress => format!("the member list has a wrong address for {names}"),
-        Cause::StorageOff => format!("{names} {is} running with storage turned off"),
-        Cause::ReplicaStopped => format!("the replica on {names} is not running"),
-        Cause::StorageLimit => format!("{names} {is} at or near the storage limit"),
-        Cause::LogError => format!("{names} cannot write the Raft log"),
-        Cause::Sealed => format!("{names} {is} sealed"),
-        Cause::Uninitialized => format!("{names} {is} not initialized"),
-        Cause::NotMember | Cause::Dropped => format!("{names} {has} been removed from the cluster"),
-        Cause::NotReady => format!("{names} {is} running but not serving clients"),
-        Cause::Defragmenting => format!("{names} {is} defragmenting"),
-        Cause::HandshakeError => format!("{names} cannot accept TLS connections"),
-        Cause::FileDescriptors => format!("{names} {is} running out of file descriptors"),
-        Cause::SlowCommits => format!("database commits are slow on {names}"),
-        Cause::SlowRequests => format!("requests are slow on {names}"),
-        Cause::SlowNetwork => format!("the network of {names} is slow"),
-        Cause::SendFailures => format!("messages from {names} fail to be sent"),
-        Cause::FailedProposals => format!("proposals fail on {names}"),
-        Cause::CatchingUp => format!("{names} {is} catching up"),
-        Cause::Stuck => format!("{names} {is} behind and not advancing"),
-        Cause::NoRaft => format!("{names} {is} running without Raft"),
-        Cause::Disconnected => format!("{names} {is} running but not connected to the cluster"),
-        Cause::RequestsFail => format!("requests to {names} hang or fail"),
-        Cause::Proxy => format!("a proxy responds at the address of {names}"),
-        Cause::Unhealthy => format!("the health check of {names} fails"),
-    }
-}
-
 impl Evidence<'_> {
     /// Returns the problems reported in a member's API responses.
-    pub(super) fn causes(&self, node: &NodeView) -> Vec<Cause> {
+    pub(crate) fn causes(&self, node: &NodeView) -> Vec<Cause> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {
             return vec![cause];
         }

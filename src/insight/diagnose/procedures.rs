@@ -1,8 +1,8 @@
 //! Fills in an engine's [`Procedure`](crate::model::Procedure) template for one member. Names come
 //! from servers, so they are quoted in commands.
 
-use super::evidence::Evidence;
 use super::next_step::{NextStep, address};
+use crate::insight::evidence::Evidence;
 use crate::model::Repair;
 use crate::raft::NodeId;
 use crate::util::text::{is_safe, safe, shell_word};

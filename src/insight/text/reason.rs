@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::reason::{Half, Hold, Reason};
-use super::upkeep::database_words;
-use crate::model::{AlarmKind, ConnectFailure, LinkRule};
+use crate::insight::diagnose::reason::{Half, Hold, Reason};
+use crate::insight::maintenance::database_words;
+use crate::model::{AlarmKind, Cause, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, counted, duration, size};
@@ -44,7 +44,7 @@ fn describe_group(group: &[&(NodeId, Hold)]) -> String {
         Some(Hold::Unheard) => format!("no data from {names}"),
         Some(Hold::Unknown) => format!("the state of {names} is unknown"),
         Some(Hold::Lost) => format!("the other members have lost contact with {names}"),
-        Some(Hold::Reported(cause)) => super::causes::describe_cause(*cause, &names, is_singular),
+        Some(Hold::Reported(cause)) => describe_cause(*cause, &names, is_singular),
         Some(Hold::Cut { .. }) => links("cut"),
         Some(Hold::Link { rule, .. }) => links(&describe_rule(*rule, is_singular)),
         Some(Hold::Broken { from, to }) if is_singular => format!("{from} cannot reach {to} (no fault injected)"),
@@ -171,7 +171,7 @@ fn is_alike(one: &Hold, other: &Hold) -> bool {
 }
 
 /// Describes the problems of several nodes, grouping the nodes that have the same problem.
-pub(super) fn describe_problems(missing: &[(NodeId, Hold)]) -> String {
+pub(crate) fn describe_problems(missing: &[(NodeId, Hold)]) -> String {
     let mut kinds: Vec<&Hold> = Vec::new();
     for (_, problem) in missing {
         if !kinds.iter().any(|kind| is_alike(kind, problem)) {
@@ -496,5 +496,36 @@ impl fmt::Display for Reason {
             }
             _ => self.fmt_leaderless(f),
         }
+    }
+}
+
+pub(crate) fn describe_cause(cause: Cause, names: &str, is_singular: bool) -> String {
+    let (is, has) = if is_singular { ("is", "has") } else { ("are", "have") };
+    match cause {
+        Cause::PeerCertificate => format!("the peer certificate of {names} is not valid"),
+        Cause::PeerAddress => format!("the member list has a wrong address for {names}"),
+        Cause::StorageOff => format!("{names} {is} running with storage turned off"),
+        Cause::ReplicaStopped => format!("the replica on {names} is not running"),
+        Cause::StorageLimit => format!("{names} {is} at or near the storage limit"),
+        Cause::LogError => format!("{names} cannot write the Raft log"),
+        Cause::Sealed => format!("{names} {is} sealed"),
+        Cause::Uninitialized => format!("{names} {is} not initialized"),
+        Cause::NotMember | Cause::Dropped => format!("{names} {has} been removed from the cluster"),
+        Cause::NotReady => format!("{names} {is} running but not serving clients"),
+        Cause::Defragmenting => format!("{names} {is} defragmenting"),
+        Cause::HandshakeError => format!("{names} cannot accept TLS connections"),
+        Cause::FileDescriptors => format!("{names} {is} running out of file descriptors"),
+        Cause::SlowCommits => format!("database commits are slow on {names}"),
+        Cause::SlowRequests => format!("requests are slow on {names}"),
+        Cause::SlowNetwork => format!("the network of {names} is slow"),
+        Cause::SendFailures => format!("messages from {names} fail to be sent"),
+        Cause::FailedProposals => format!("proposals fail on {names}"),
+        Cause::CatchingUp => format!("{names} {is} catching up"),
+        Cause::Stuck => format!("{names} {is} behind and not advancing"),
+        Cause::NoRaft => format!("{names} {is} running without Raft"),
+        Cause::Disconnected => format!("{names} {is} running but not connected to the cluster"),
+        Cause::RequestsFail => format!("requests to {names} hang or fail"),
+        Cause::Proxy => format!("a proxy responds at the address of {names}"),
+        Cause::Unhealthy => format!("the health check of {names} fails"),
     }
 }

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use super::evidence::{Evidence, Presence};
-use super::forecast::forecast;
-use super::verdict::{Verdict, verdict};
+use super::forecast;
+use crate::insight::evidence::{Evidence, Presence};
+use crate::insight::verdict::{Verdict, verdict};
 use crate::model::projection::project;
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, ForecastClaim, ForecastLog, Judgement,

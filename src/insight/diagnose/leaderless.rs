@@ -4,8 +4,8 @@
 //! can, the election is either still in progress or delayed by slow messages or disks. Reported
 //! votes and refusals always come from the nodes and are never inferred.
 
-use super::evidence::Evidence;
 use super::reason::{Hold, Reason};
+use crate::insight::evidence::Evidence;
 use crate::model::{LedTerm, NodeView, Recent};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{LogPosition, NodeId, Role, Term};
@@ -148,7 +148,7 @@ impl Evidence<'_> {
     }
 
     /// Whether a node could win an election now.
-    pub(super) fn can_win(&self, candidate: NodeId) -> bool {
+    pub(crate) fn can_win(&self, candidate: NodeId) -> bool {
         self.wins(candidate, Ignore::Nothing)
     }
 

@@ -2,9 +2,9 @@
 //!
 //! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
-use super::evidence::{Evidence, Presence};
-use super::indirect::unreachable_problem;
 use super::reason::{Hold, Reason};
+use crate::insight::evidence::unreachable_problem;
+use crate::insight::evidence::{Evidence, Presence};
 use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
@@ -208,7 +208,7 @@ fn durable(node: &NodeView) -> Option<Index> {
 }
 
 /// Returns the index of the first entry in the leader's current term.
-pub(super) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
+pub(crate) fn first_of_own_term(leader: &NodeView) -> Option<Index> {
     let term: Term = leader.term?;
     leader.status()?.terms.iter().find(|run| run.term == term).map(|run| run.first)
 }

@@ -194,7 +194,7 @@ pub fn missing_sources(view: &ClusterView) -> Vec<String> {
     found
         .into_iter()
         .map(describe)
-        .chain(super::indirect::indirect_evidence_note(view))
+        .chain(super::evidence::indirect_evidence_note(view))
         .chain(engine_warnings(view))
         .collect()
 }

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::evidence::{Evidence, Presence};
-use super::verdict::{COMMIT_STALL_TIMEOUTS, Verdict, verdict};
+use crate::insight::evidence::{Evidence, Presence};
+use crate::insight::verdict::{COMMIT_STALL_TIMEOUTS, Verdict, verdict};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
 
 /// The time within which the peers of a member report that they have lost it.
@@ -45,7 +45,7 @@ pub fn time_to_diagnose(view: &ClusterView) -> Duration {
     let leader = view.unreachable_leader().and_then(|(id, _)| view.node(id));
     let may_have_died =
         leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));
-    let is_sealed_member_counted = super::up(view) == Some(view.nodes.len())
+    let is_sealed_member_counted = crate::insight::up(view) == Some(view.nodes.len())
         && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
     match verdict(view) {
         _ if !view.is_polled() || !evidence.is_known() => Duration::ZERO,

@@ -2,21 +2,31 @@
 //!
 //! An operation is suggested only if the cluster supports it.
 
-use super::entries::apply_lag;
-use super::evidence::{Evidence, Presence};
-use super::indirect::unreachable_problem;
-use super::integrity::endpoints_disagree;
-use super::links::groups;
-use super::next_step::NextStep;
-use super::reason::{Half, Hold, Reason};
-use super::upkeep::is_nearly_full;
+mod causes;
+pub(super) mod elections;
+pub(super) mod entries;
+pub(super) mod integrity;
+mod leaderless;
+pub(super) mod links;
+pub(super) mod next_step;
+mod procedures;
+pub(super) mod reason;
+pub(super) mod watch_time;
+
+use self::entries::apply_lag;
+use self::integrity::endpoints_disagree;
+use self::links::groups;
+use self::next_step::NextStep;
+use self::reason::{Half, Hold, Reason};
+use super::evidence::{Evidence, Presence, spare, unreachable_problem};
+use super::maintenance::is_nearly_full;
 use super::verdict::{Verdict, verdict};
 use crate::model::narrate::safe;
 use crate::model::{
     ActiveFault, AlarmKind, Cause, ClusterView, Hosting, NodeView, Operation, RefusalCode, RunState, Target, Topic,
     grammar,
 };
-use crate::raft::{Index, NodeId};
+use crate::raft::{Index, NodeId, Role};
 
 /// Whether `broken` is a link problem with an endpoint that is already listed in `missing`.
 fn has_listed_endpoint(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
@@ -109,7 +119,7 @@ pub fn concerns(view: &ClusterView) -> Vec<(NodeId, String)> {
         .all_problems()
         .into_iter()
         .filter(is_concern)
-        .map(|one| (one.0, super::words::describe_problems(&[one])))
+        .map(|one| (one.0, super::text::reason::describe_problems(&[one])))
         .collect()
 }
 
@@ -168,7 +178,7 @@ impl Evidence<'_> {
     }
 
     /// Returns all problems of individual nodes and links.
-    pub(super) fn all_problems(&self) -> Vec<(NodeId, Hold)> {
+    pub(crate) fn all_problems(&self) -> Vec<(NodeId, Hold)> {
         let view = self.view;
         let unable = |leader: &NodeView| {
             let problem = |node| {
@@ -249,7 +259,7 @@ impl Evidence<'_> {
         Some(if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } })
     }
 
-    pub(super) fn explain_writes_wait(&self) -> Reason {
+    fn explain_writes_wait(&self) -> Reason {
         let view = self.view;
         if view.stopped {
             return Reason::ClockStopped;
@@ -312,7 +322,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the voters that are known to be inactive.
-    pub(super) fn inactive_voters(&self) -> Vec<(NodeId, Hold)> {
+    fn inactive_voters(&self) -> Vec<(NodeId, Hold)> {
         let gone = |voter: NodeId| {
             let node = self.view.node(voter).filter(|node| self.presence(node).is_gone())?;
             Some((voter, self.presence_problem(node)?))
@@ -322,7 +332,7 @@ impl Evidence<'_> {
     }
 
     /// Identifies `voters` as the old or the new voter set of a joint configuration.
-    pub(super) fn voter_set(&self, voters: &[NodeId]) -> Half {
+    fn voter_set(&self, voters: &[NodeId]) -> Half {
         match &self.view.members {
             members if !members.is_joint() => Half::Whole,
             members if members.outgoing() == voters => Half::Old,
@@ -330,13 +340,13 @@ impl Evidence<'_> {
         }
     }
 
-    pub(super) fn explain_partition(&self, needed: usize) -> Reason {
+    fn explain_partition(&self, needed: usize) -> Reason {
         let faults: Vec<_> = self.view.faults.iter().map(|fault| fault.text.clone()).collect();
         let groups = Some(groups(self.view)).filter(|groups| faults.is_empty() && groups.len() > 1).unwrap_or_default();
         Reason::Apart { needed, faults, groups, missing: self.inactive_voters() }
     }
 
-    pub(super) fn presence_problem(&self, node: &NodeView) -> Option<Hold> {
+    pub(crate) fn presence_problem(&self, node: &NodeView) -> Option<Hold> {
         match self.presence(node) {
             Presence::Down if self.has_not_joined(node) => self.disabling_cause(node.id).or(Some(Hold::NotJoined)),
             Presence::Down => Some(Hold::Down),
@@ -349,11 +359,9 @@ impl Evidence<'_> {
             Presence::Up | Presence::Silent { .. } => None,
         }
     }
-}
 
-impl Evidence<'_> {
     /// Returns the operation that fixes the diagnosed problem, if there is one.
-    pub(super) fn remedy(&self, reason: &Reason) -> Option<Operation> {
+    pub(crate) fn remedy(&self, reason: &Reason) -> Option<Operation> {
         match reason {
             Reason::ClockStopped => Some(Operation::Resume),
             Reason::Apart { faults, .. } if !faults.is_empty() => Some(Operation::Heal),
@@ -418,5 +426,74 @@ impl Evidence<'_> {
             | Hold::Applying { .. }
             | Hold::Behind { .. } => None,
         }
+    }
+
+    /// Detects stale leaders that coexist with the leader of the newest term.
+    fn two_leaders(&self) -> Option<Reason> {
+        let leader = self.leader()?;
+        let stale = |node: &NodeView| {
+            let is_stale = node.id != leader.id && node.role == Some(Role::Leader) && self.is_reporting(node);
+            let since_us = node.vitals.since_leader_us.unwrap_or(0);
+            is_stale.then_some((node.id, node.term?, self.max_election_timeout_us.saturating_sub(since_us)))
+        };
+        let stale: Vec<_> = self.view.nodes.iter().filter_map(stale).collect();
+        let term = leader.term?;
+        (!stale.is_empty()).then_some(Reason::TwoLeaders { leader: leader.id, term, stale })
+    }
+
+    /// Diagnoses reads. Returns `None` if the diagnosis for writes applies instead.
+    fn explain_reads_wait(&self) -> Option<Reason> {
+        let leader = self.leader()?;
+        if !self.could_commit()
+            || self.since_leader_us().is_some_and(|since_us| since_us > self.max_election_timeout_us)
+        {
+            return None;
+        }
+        let term = leader.term?;
+        if leader.term_at(leader.commit?).is_some_and(|committed| committed < term) {
+            return Some(Reason::ReadsNeedCommit { leader: leader.id, term });
+        }
+        let problem = |node: &NodeView| self.fails_reads(node).then_some(Hold::NotServing).or_else(|| apply_lag(node));
+        let missing: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, problem(node)?))).collect();
+        if !missing.is_empty() {
+            return Some(Reason::NodeBehind { missing });
+        }
+        if leader.status().is_none() && leader.vitals.read_probe.is_none() {
+            return None;
+        }
+        let waiting = self.view.nodes.iter().filter_map(|node| Some(node.status()?.pending_reads)).sum();
+        Some(Reason::ReadsFlow { waiting })
+    }
+
+    /// Explains why the leader refuses or delays commands. Returns `None` without a working leader.
+    fn explain_refused(&self) -> Option<Reason> {
+        let leader = self.leader().filter(|_| self.could_commit())?;
+        let recent = &leader.own.as_ref()?.metrics.recent;
+        let status = leader.status()?;
+        if let Some(to) = recent.transfer {
+            return Some(Reason::HandsOver { leader: leader.id, to });
+        }
+        if recent.is_busy {
+            let problem_of = |voter: &NodeId| Some((*voter, self.replication_problem(leader, *voter, None)?));
+            let mut missing: Vec<_> = self.view.members.voters().iter().filter_map(problem_of).collect();
+            missing.extend(apply_lag(leader).map(|problem| (leader.id, problem)));
+            return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, missing });
+        }
+        let members = &status.configuration;
+        if members.is_joint() || members.index() > status.commit {
+            return Some(Reason::MembersChange { index: members.index() });
+        }
+        Some(Reason::NothingRefused)
+    }
+
+    /// Reports which node failures would stop writes. Returns `None` if writes are already
+    /// unhealthy.
+    fn explain_fault_tolerance(&self) -> Option<Reason> {
+        let leader = self.leader().filter(|_| verdict(self.view).is_good() && self.view.knows_voters())?;
+        let spare = spare(self.view);
+        let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
+        let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
+        let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };
+        Some(Reason::MayFail { spare, critical })
     }
 }

@@ -3,10 +3,10 @@
 //! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and
 //! never run.
 
-use super::evidence::Evidence;
-use super::indirect::{is_lost_by_peers, is_up_by_peers};
 use super::reason::{Hold, Reason};
-use super::upkeep::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
+use crate::insight::evidence::Evidence;
+use crate::insight::evidence::{is_lost_by_peers, is_up_by_peers};
+use crate::insight::maintenance::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
 use crate::model::narrate::safe;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
 use crate::raft::{NodeId, format_node_ids};
@@ -24,7 +24,7 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    pub(super) fn new(text: impl AsRef<str>) -> Self {
+    pub(crate) fn new(text: impl AsRef<str>) -> Self {
         Self { text: safe(text.as_ref()), command: None }
     }
 }
@@ -125,7 +125,9 @@ impl Evidence<'_> {
             Reason::OnlyHere { node, .. } | Reason::LeaderUnheard { leader: Some(node) } => {
                 Some(console_connection_step(self.view.node(*node)?))
             }
-            Reason::NotMeasured if !self.view.knows_voters() && !super::engine_warnings(self.view).is_empty() => {
+            Reason::NotMeasured
+                if !self.view.knows_voters() && !crate::insight::engine_warnings(self.view).is_empty() =>
+            {
                 Some(NextStep::new("add the addresses of the other members to --endpoints"))
             }
             Reason::NotMeasured => Some(NextStep::new("enable the API calls that return no data; `status` lists them")),

@@ -1,6 +1,6 @@
 //! The data types of a diagnosis. All names and numbers in them come from node reports.
 
-use super::verdict::Verdict;
+use crate::insight::verdict::Verdict;
 use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, OutageParts};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
@@ -498,7 +498,7 @@ impl Hold {
     }
 
     /// Returns the duration associated with this problem, or 0 if there is none.
-    pub(super) const fn for_us(&self) -> u64 {
+    pub(crate) const fn for_us(&self) -> u64 {
         match self {
             Self::Silent { for_us }
             | Self::Disk { for_us, .. }

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
+use super::diagnose::reason::Hold;
 use super::evidence::Evidence;
-use super::reason::Hold;
-use super::upkeep::{database_words, is_fragmented, is_nearly_full};
-use super::words::describe_problems;
+use super::maintenance::{database_words, is_fragmented, is_nearly_full};
+use super::text::reason::describe_problems;
 use crate::model::ClusterView;
 use crate::raft::NodeId;
 

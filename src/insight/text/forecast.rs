@@ -1,7 +1,7 @@
 //! Formats forecasts and their outcomes, briefly enough for one line of the event log where
 //! possible.
 
-use super::forecast::forecast;
+use crate::insight::forecast::forecast;
 use crate::model::narrate::safe;
 use crate::model::{
     AtRisk, ClusterView, ExpectedWrites, Forecast, ForecastClaim, Judgement, NodeView, ObservedOutcome, Operation,

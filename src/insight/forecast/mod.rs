@@ -4,8 +4,10 @@
 //! disks may or may not block progress, so a best case and a worst case are evaluated. A forecast
 //! states only what holds in both cases.
 
+pub(super) mod score;
+
+use super::diagnose::explain;
 use super::evidence::{Evidence, Presence};
-use super::explain::explain;
 use crate::model::impact::{self, shortest_election_timeout};
 use crate::model::projection::project;
 use crate::model::{
@@ -363,7 +365,7 @@ fn at_risk(view: &ClusterView, projected: &ClusterView, leader: &NodeView, can_l
 
 impl Evidence<'_> {
     /// Whether the leader is currently in two-way contact with a majority.
-    pub(super) fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
+    fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
         !self.presence(leader).is_gone()
             && self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us)
             && self.view.members.is_majority(|voter| voter == leader.id || self.counts_toward_quorum(leader, voter))

@@ -3,10 +3,10 @@
 //! A link is broken only if nothing else explains its silence: both nodes are up, probes are due,
 //! and no fault is injected. A link without measurements is unknown.
 
-use super::evidence::{Evidence, age_us};
-use super::indirect::is_confirmed_by_peers;
 use super::reason::{Hold, Reason};
-use super::words::describe_problems;
+use crate::insight::evidence::is_confirmed_by_peers;
+use crate::insight::evidence::{Evidence, age_us};
+use crate::insight::text::reason::describe_problems;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};
 
@@ -108,7 +108,7 @@ impl Evidence<'_> {
     }
 
     /// Whether a peer has had recent contact with the node, after the console lost its connection.
-    pub(super) fn has_peer_contact(&self, node: &NodeView) -> bool {
+    pub(crate) fn has_peer_contact(&self, node: &NodeView) -> bool {
         let lost_us = match node.run_state {
             RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
             _ => u64::MAX,
@@ -266,7 +266,7 @@ impl Evidence<'_> {
 
     /// Whether two nodes can communicate, according to faults and probes. A node is connected to
     /// itself.
-    pub(super) fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
+    pub(crate) fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
         self.view.are_connected(one, other) && !(self.is_broken(one, other) || self.is_broken(other, one))
     }
 

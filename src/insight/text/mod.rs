@@ -1,0 +1,67 @@
+//! Formats cluster summaries, diagnoses and forecasts as text.
+
+pub(super) mod forecast;
+pub(super) mod reason;
+
+use super::diagnose::explain;
+use super::evidence::{Evidence, up};
+use super::verdict::verdict;
+use crate::model::narrate::who_leads;
+use crate::model::{ClusterView, SafetyVerdict};
+use crate::util::units::{counted, or_dash};
+
+/// Formats the membership, such as `3 voters` or `2 voters and 1 learner`.
+#[must_use]
+pub fn membership_words(view: &ClusterView) -> String {
+    let voters = counted(view.members.voters().len(), "voter", "voters");
+    match view.members.learners().len() {
+        0 => voters,
+        learners => format!("{voters} and {}", counted(learners, "learner", "learners")),
+    }
+}
+
+/// Summarizes the leader, the number of nodes that are up and the write status in one line.
+#[must_use]
+pub fn summary(view: &ClusterView) -> String {
+    let evidence = Evidence::of(view);
+    let count = match up(view) {
+        Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
+        Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
+        None if evidence.is_known() => {
+            format!("the state of {} is unknown", crate::raft::format_node_ids(&evidence.unknown_members()))
+        }
+        None => return sentence(view),
+    };
+    let leads = match evidence.leader() {
+        Some(leader) if view.running() == 0 => format!("{} led at its last report", leader.id),
+        Some(_) | None => who_leads(view),
+    };
+    format!("{leads}, {count}, {}", sentence(view))
+}
+
+/// Returns a suffix that states the limits of `safety ok` on a polled cluster. The suffix is empty
+/// for native nodes, where all rules are checked.
+#[must_use]
+pub fn safety_scope(view: &ClusterView) -> String {
+    let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;
+    if is_partial { " (terms and indices, not data)".to_owned() } else { String::new() }
+}
+
+/// Summarizes the cluster without volatile values such as ages, rates and write activity.
+#[must_use]
+pub fn standing(view: &ClusterView) -> String {
+    let verdict = verdict(view);
+    let status = if verdict.is_good() { "good" } else { verdict.name() };
+    let reason = explain(view).map_or("", |explanation| explanation.reason.name());
+    format!("{}, {} up, {status} {reason}", who_leads(view), or_dash(up(view)))
+}
+
+/// Formats the write status with its reason, such as `writes stalled for 4.2s: …`.
+#[must_use]
+pub fn sentence(view: &ClusterView) -> String {
+    let verdict = verdict(view);
+    match explain(view) {
+        Some(explanation) => format!("writes {verdict}: {}", explanation.sentence()),
+        None => format!("writes {verdict}"),
+    }
+}
