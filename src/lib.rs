@@ -51,6 +51,9 @@ pub mod machine;
 pub mod storage;
 
 #[doc(hidden)]
+pub mod model;
+
+#[doc(hidden)]
 pub mod transport;
 
 #[doc(hidden)]
@@ -60,9 +63,6 @@ pub mod check;
 pub mod node;
 
 pub mod cores;
-
-#[doc(hidden)]
-pub mod model;
 
 #[doc(hidden)]
 pub mod server;

@@ -25,6 +25,8 @@ pub mod traces;
 
 use std::fmt;
 
+use crate::model::SafetyRule;
+
 pub use linearizability::{clients, wing_gong};
 pub(crate) use model::Checker;
 pub(crate) use model::LogBytes;
@@ -111,18 +113,18 @@ impl Property {
     /// Returns the property's name. The names appear in reports and must not change.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::ElectionSafety => "election safety",
-            Self::LeaderAppendOnly => "leader append-only",
-            Self::LogMatching => "log matching",
-            Self::LeaderCompleteness => "leader completeness",
-            Self::StateMachineSafety => "state machine safety",
+            Self::ElectionSafety => SafetyRule::ElectionSafety.name(),
+            Self::LeaderAppendOnly => SafetyRule::LeaderAppendOnly.name(),
+            Self::LogMatching => SafetyRule::LogMatching.name(),
+            Self::LeaderCompleteness => SafetyRule::LeaderCompleteness.name(),
+            Self::StateMachineSafety => SafetyRule::StateMachineSafety.name(),
             Self::CommitOnQuorum => "commit on a durable quorum",
             Self::CommittedImmutable => "committed entries stay",
-            Self::Monotonic => "monotonic",
+            Self::Monotonic => SafetyRule::Monotonic.name(),
             Self::Order => "order",
             Self::Promise => "no promise before persistence",
-            Self::Durability => "durability",
-            Self::Linearizability => "linearizability",
+            Self::Durability => SafetyRule::Durability.name(),
+            Self::Linearizability => SafetyRule::Linearizability.name(),
             Self::LocalReads => "local reads",
             Self::Outcomes => "three outcomes",
             Self::Snapshots => "snapshots",

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::diagnose::explain;
 use super::evidence::Evidence;
 use super::verdict::{Verdict, as_running, verdict};
-use crate::model::milestones::JournalPart;
+use crate::model::journal::JournalPart;
 use crate::model::{
     Before, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Interruption, Latency, OutageParts, Past,
     PastFault, PastLag, PastLeader, PastMoment, RunState,

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use super::client_outcome::ClientOutcome;
+use super::cluster_view::ClusterView;
 use super::event::ClusterEvent;
-use super::observation::ClusterView;
 use super::operation::OperationId;
 use super::refusal::RefusalCode;
 use crate::machine::{CommandSet, ReplyValue};
-use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 
 /// The result of an operation.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::transport::alarm::Cause;
+use super::alarm::Cause;
 
 /// A corrective action for which an engine may provide instructions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

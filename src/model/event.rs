@@ -1,10 +1,11 @@
 //! The events of a cluster.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
-use super::own_report::RunState;
+use super::native_report::RunState;
 use crate::raft::{Event, Index, MessageKind, NodeId};
-use std::fmt;
 
 /// A numbered and timestamped event in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

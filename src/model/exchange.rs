@@ -7,12 +7,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::client_outcome::ClientOutcome;
 use super::event::ClusterEvent;
-use super::milestones::JournalPart;
+use super::journal::JournalPart;
 use super::node_view::ConnectFailure;
 use super::operation::{ClockRate, LinkRule, Links};
 use super::refusal::RefusalCode;
-use crate::node::ClientOutcome;
 use crate::raft::{Digest, Epoch, NodeId, Role, SnapshotMeta, Term};
 
 /// The state of the console's connection to a node.

@@ -3,16 +3,14 @@
 //! Unresponsive nodes count as down. A link must work in both directions, because a leader needs
 //! replies. A delay of an election timeout or more counts as a cut. Healing has no impact.
 
+use super::cluster_view::{ClusterView, Hosting, LinkState};
+use super::faults::{ClockRate, Rules};
 use super::grammar;
 use super::member_plan::MemberPlan;
 use super::narrate::safe;
 use super::node_view::NodeView;
-use super::observation::{ClusterView, Hosting, LinkState};
-use super::operation::{LinkRule, Links, MemberOperation, Operation};
-use super::target::Target;
+use super::operation::{LinkRule, Links, MemberOperation, Operation, Target};
 use crate::raft::{Configuration, NodeId, TICK_US, Ticks, format_node_ids};
-use crate::transport::clock::ClockRate;
-use crate::transport::faults::Rules;
 use crate::util::units::or_dash;
 
 /// The rule that drops all messages on a link.

@@ -4,62 +4,67 @@
 //! complete state as a [`ClusterView`], up to about twenty times per second, and each change as a
 //! [`ClusterEvent`]. Views contain only observed state, and unknown values are `None`.
 
+pub mod address;
+mod alarm;
 pub mod answer;
+mod client_outcome;
+pub mod cluster_view;
 pub mod engine_info;
 pub mod event;
 pub mod exchange;
+pub(crate) mod faults;
 pub mod forecast;
 pub mod grammar;
+pub mod history;
 pub mod impact;
+pub mod journal;
 mod log_entry;
 pub mod member_plan;
-pub mod milestones;
+mod metrics;
 pub mod narrate;
+pub mod native_report;
 pub mod node_view;
-pub mod observation;
 pub mod operation;
-pub mod own_report;
-pub mod past;
 pub mod policy;
 pub mod projection;
+mod recent;
 pub mod refusal;
+mod safety;
+pub mod sent;
 pub mod simulation;
-pub mod target;
 pub mod topic;
 pub mod values;
-mod vocabulary;
 
-pub use crate::check::live::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
-pub use crate::node::meters::{Latency, LogFacts, Metrics};
-pub use crate::node::recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
-pub use crate::transport::Dropped;
-pub use crate::transport::alarm::{AlarmKind, Cause};
-pub use crate::transport::probes::{ClockOffset, LinkMeasurements, ProbeCounts, ProbeLoss};
-pub use crate::transport::sent::SentMessage;
+pub use alarm::{Alarm, AlarmKind, Cause};
 pub use answer::{Answer, Observation};
+pub use client_outcome::{ClientOutcome, FailureReason};
+pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState, LoadView, SessionMode, SessionView};
 pub use engine_info::{EngineInfo, Procedure, Repair};
 pub use event::{ClusterEvent, ClusterEventKind, OutageParts};
+pub use faults::{MessagePattern, Rules};
 pub use forecast::{
     AtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastLog, Judgement, ObservedOutcome, PastForecast, Score,
     Undecided,
 };
+pub use history::{Before, EarlierEvent, Interruption, Past, PastFault, PastLag, PastLeader, PastMoment, VerdictWord};
 pub use log_entry::{EntryContent, LogEntry};
 pub use member_plan::MemberPlan;
+pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
+pub use native_report::{DiskSpace, OwnReport, PeerTraffic, RunState, Surroundings, Traffic};
 pub use node_view::{
     Backlog, ConnectFailure, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic, MemberLabel, NodeReport,
     NodeView, PeerContact, Polling, Reach, ReadProbe, STALE_US, SourceStatus, Vitals,
 };
-pub use observation::{
-    ActiveFault, Alarm, ClientsView, ClusterView, Hosting, Interruption, LinkState, LoadView, Past, SessionMode,
-    SessionView,
-};
 pub use operation::{
     Access, Can, Capabilities, ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, OperationId,
-    Pace, Request, STALLED_US, StoredFile,
+    Pace, Request, STALLED_US, StoredFile, Target,
 };
-pub use own_report::{DiskSpace, OwnReport, PeerTraffic, RunState, Surroundings, Traffic};
-pub use past::{Before, EarlierEvent, PastFault, PastLag, PastLeader, PastMoment, VerdictWord};
+pub use recent::{LedTerm, Recent, RefusedVote, ReplacedRun};
 pub use refusal::{NO_LEADER, RefusalCode, Refused};
+pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
+pub use sent::SentMessage;
 pub use simulation::{Breakpoint, Release, SimulationOperation};
-pub use target::Target;
 pub use topic::Topic;
+
+// Former module names.
+pub use {cluster_view as observation, journal as milestones, operation as target};

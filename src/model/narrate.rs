@@ -3,11 +3,11 @@
 //! Text from a client, a disk or the network is always sanitized.
 
 use super::answer::Answer;
+use super::client_outcome::ClientOutcome;
+use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, ClusterEventKind};
-use super::observation::ClusterView;
-use super::own_report::RunState;
+use super::native_report::RunState;
 use crate::machine::{self, CommandSet};
-use crate::node::ClientOutcome;
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, MessageKind, NodeId, TICK_US, Term};
 use crate::util::text::clip;

@@ -6,15 +6,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::alarm::Cause;
 use super::log_entry::{EntryContent, LogEntry};
-use super::own_report::{OwnReport, RunState, Surroundings};
-use crate::check::live;
-use crate::node::meters::Latency;
+use super::metrics::Latency;
+use super::native_report::{OwnReport, RunState, Surroundings};
+use super::sent::SentMessage;
 use crate::raft::event::ProgressMode;
 use crate::raft::status::{PeerStatus, Status};
 use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_US, Term};
-use crate::transport::alarm::Cause;
-use crate::transport::sent::SentMessage;
 
 /// The real-time age at which a node's report is stale.
 pub const STALE_US: u64 = 2_000_000;
@@ -466,6 +465,15 @@ impl NodeView {
     /// Returns the term of the entry at `index`, if the node's log contains that entry.
     #[must_use]
     pub fn term_at(&self, index: Index) -> Option<Term> {
-        live::term_at(self.status()?, index)
+        term_at(self.status()?, index)
     }
+}
+
+/// Returns the term of the entry at `index`, if the node's status covers that index.
+pub(crate) fn term_at(status: &Status, index: Index) -> Option<Term> {
+    if index < status.first_index || index > status.last.index {
+        return None;
+    }
+    let run = status.terms.partition_point(|run| run.first <= index);
+    run.checked_sub(1).map(|run| status.terms[run].term)
 }

@@ -4,15 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-
-use super::simulation::SimulationOperation;
-use super::target::Target;
-use super::topic::Topic;
 use serde::{Deserialize, Serialize};
 
+use super::simulation::SimulationOperation;
+use super::topic::Topic;
 use crate::raft::{Index, NodeId};
-pub use crate::transport::clock::ClockRate;
-pub use crate::transport::faults::{LinkRule, Links};
+
+pub use super::faults::{ClockRate, LinkRule, Links};
 
 /// The disk delay value that blocks writes indefinitely.
 pub const STALLED_US: u64 = u64::MAX;
@@ -369,4 +367,23 @@ pub struct Capabilities {
     /// Whether the session owns the cluster exclusively. It then needs no arming, and faults never
     /// expire.
     pub is_own: bool,
+}
+
+/// The nodes to which an operation applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    Node(NodeId),
+    /// The leader of the newest term at the time the operation runs.
+    Leader,
+    All,
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(node) => write!(f, "{node}"),
+            Self::Leader => write!(f, "leader"),
+            Self::All => write!(f, "all"),
+        }
+    }
 }

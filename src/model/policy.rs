@@ -5,7 +5,7 @@
 //! can clean up after its time expires. Nodes do not require arming from programs that submit
 //! commands. A session never has more access than its connection.
 
-use super::observation::{SessionMode, SessionView};
+use super::cluster_view::{SessionMode, SessionView};
 use super::operation::{Access, Can, Capabilities, Operation};
 use super::refusal::RefusalCode;
 use super::simulation::SimulationOperation;

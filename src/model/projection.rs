@@ -2,15 +2,14 @@
 //!
 //! Link rules are combined as in the real network. Consequences such as elections are not modeled.
 
+use super::cluster_view::{ActiveFault, ClusterView, LinkState};
+use super::faults::Rules;
 use super::impact::{self, CUT};
 use super::member_plan::MemberPlan;
+use super::native_report::RunState;
 use super::node_view::NodeView;
-use super::observation::{ActiveFault, ClusterView, LinkState};
-use super::operation::{LinkRule, Links, Operation};
-use super::own_report::RunState;
-use super::target::Target;
+use super::operation::{LinkRule, Links, Operation, Target};
 use crate::raft::{NodeId, Role};
-use crate::transport::faults::Rules;
 
 /// Returns the cluster's state directly after an operation. Returns `None` if the operation affects
 /// no node, link or member, or would be refused.

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::node::ClientOutcome;
+use super::client_outcome::ClientOutcome;
 use crate::raft::TransferError;
 
 /// The message for an operation that fails because there is no leader.

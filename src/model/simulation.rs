@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use super::faults::MessagePattern;
 use crate::raft::{NodeId, Role};
-use crate::transport::faults::MessagePattern;
 use crate::util::units::exact_duration;
 
 /// An operation on a simulated cluster.

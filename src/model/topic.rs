@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::target::Target;
+use super::operation::Target;
 use super::values::{self, ValueError, node, split_first_word};
 use crate::raft::{Index, NodeId};
 

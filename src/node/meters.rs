@@ -6,9 +6,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use serde::{Deserialize, Serialize};
-
-use super::recent::Recent;
+use crate::model::Recent;
+pub(crate) use crate::model::{Latency, LogFacts, Metrics};
 use crate::raft::message::AppendOutcome;
 use crate::raft::{
     Cause, Digest, Envelope, Event, EventKind, Index, LogPosition, Message, MessageKind, NodeId, Role, Status, TICK_US,
@@ -29,75 +28,6 @@ const RATE_WINDOW_US: u64 = 2_000_000;
 
 /// How long a node is reported as busy after it rejects a command, in microseconds of cluster time.
 const BUSY_US: u64 = 1_000_000;
-
-/// The median and 99th percentile of a latency, in microseconds. Both are `None` before the first
-/// sample.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Latency {
-    pub p50_us: Option<u64>,
-    pub p99_us: Option<u64>,
-}
-
-/// What a node has measured since it started.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Metrics {
-    /// Messages received.
-    pub messages_in: u64,
-    /// Messages sent.
-    pub messages_out: u64,
-    /// The numbers of messages received and sent, for each message kind that has occurred.
-    pub messages_by_kind: Vec<(MessageKind, u64, u64)>,
-    /// The recent rate of received messages, per second of cluster time.
-    pub in_per_second: f32,
-    /// The recent rate of sent messages, per second of cluster time.
-    pub out_per_second: f32,
-    /// The number of elections in which the node was a candidate.
-    pub elections: u64,
-    /// The real time that the disk takes to write and sync a group of writes.
-    pub sync: Latency,
-    /// How long the oldest pending write has waited in real time, or `None` if all writes are
-    /// durable.
-    pub unsynced_us: Option<u64>,
-    /// On a leader, the cluster time from proposing an entry until it is durable in the local log.
-    pub durable_latency: Latency,
-    /// On a leader, the cluster time from proposing an entry until it is committed.
-    pub commit_latency: Latency,
-    /// On a leader, the cluster time from proposing an entry until it is applied.
-    pub apply_latency: Latency,
-    /// On a leader, the recent rate of applied client commands, per second of cluster time.
-    pub applied_per_second: f32,
-    /// The age in cluster time of the oldest log entry that is not known to be committed, if any.
-    pub uncommitted_us: Option<u64>,
-    /// The cluster time since the node last heard from a leader. A leader reports the time since it
-    /// last heard from a majority. Before any such contact, this is the time since the node
-    /// started.
-    pub since_leader_us: u64,
-    pub recent: Recent,
-}
-
-/// A summary of a node's log, which lets an observer compare it with the logs of other nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogFacts {
-    /// Pairs of a log position and the hash of all entries up to it. Only a few positions are
-    /// included.
-    #[serde(rename = "marks")]
-    pub hashes: Vec<(LogPosition, Digest)>,
-    /// The highest log index that this node has acknowledged to a leader, paired with that leader's
-    /// term.
-    pub acknowledged: Option<LogPosition>,
-}
-
-impl LogFacts {
-    /// Returns the indexes at which to hash the log: the last index, the commit index, and the
-    /// commit index rounded down to multiples of 32 and 1,024. The rounded indexes let nodes be
-    /// compared even if their commit indexes differ slightly.
-    pub(crate) fn mark_indexes(last: Index, commit: Index) -> impl Iterator<Item = Index> {
-        let round = |to: u64| Index(commit.0 / to * to);
-        let mut indexes = vec![last, commit, round(32), round(1_024)];
-        indexes.dedup();
-        indexes.into_iter()
-    }
-}
 
 /// Histograms of all latencies that a node has measured since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

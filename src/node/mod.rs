@@ -15,14 +15,12 @@ mod background;
 mod commit_notices;
 mod disk_watch;
 pub mod driver;
-mod failure;
 pub(crate) mod group_commit;
 mod halt_reason;
 mod handle;
 pub(crate) mod inspection;
 mod known_peers;
 pub(crate) mod meters;
-pub mod recent;
 mod snapshot_throttle;
 pub(crate) mod startup;
 pub(crate) mod store_notes;
@@ -37,10 +35,10 @@ pub mod writer;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
 
 use crate::machine::sessions::SessionRequest;
 use crate::machine::{Frozen, ReplicatedState, StateMachine};
+pub use crate::model::{ClientOutcome, FailureReason};
 use crate::raft::{
     Batch, Cause, ChangeMembers, ChunkRequest, Digest, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index,
     Input, LogPosition, MemberChange, Message, NodeId, Outcome, Persist, Proposal, Raft, SESSIONS_SINCE, Send,
@@ -50,7 +48,6 @@ use crate::storage::Snapshots;
 use crate::util::mutants::mutant;
 pub use applier::Applier;
 use applier::{AppliedEntry, MachineResults};
-pub use failure::FailureReason;
 use halt_reason::HaltReason;
 use meters::{LogFacts, Meters};
 use waiting::WaitingClients;
@@ -188,54 +185,6 @@ pub enum NodeOutput {
         /// The command as the client submitted it.
         command: Bytes,
     },
-}
-
-/// The outcome of a client's request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClientOutcome {
-    /// The command was applied on this node.
-    Applied {
-        /// The index and term of the command's log entry.
-        position: LogPosition,
-        /// The state machine's reply.
-        reply: Bytes,
-    },
-    /// The answer to a query.
-    Value {
-        /// The applied index at the time of the query.
-        index: Index,
-        /// The state machine's reply.
-        reply: Bytes,
-    },
-    /// This node is not the leader. The request had no effect.
-    NotLeader {
-        /// The leader, if this node knows it.
-        leader: Option<NodeId>,
-    },
-    /// The request was rejected and had no effect, because too many commands are waiting to be
-    /// committed or applied.
-    Busy {
-        /// The total size of the pending entries.
-        uncommitted_bytes: u64,
-    },
-    /// The command had no effect and never will.
-    NotApplied {
-        #[serde(rename = "why")]
-        reason: FailureReason,
-    },
-    /// The command may take effect later, or never.
-    Unknown {
-        #[serde(rename = "why")]
-        reason: FailureReason,
-    },
-    /// The read was not answered. It can be repeated, because reads change nothing.
-    ReadFailed {
-        #[serde(rename = "why")]
-        reason: FailureReason,
-    },
-    /// The client's session has expired, so the command's outcome is unknown. An earlier attempt
-    /// may have been applied, but no retry will be.
-    SessionExpired,
 }
 
 /// A point-in-time copy of a node's state machine and client sessions.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::time::{ClusterDuration, ClusterTime};
 use super::timer::Timer;
+pub use crate::model::ClockRate;
 
 /// How long a periodic task waits for [`ClusterClock::idle_second`] before it runs anyway. The
 /// signal is due once per second, but a sleeping node may send it late. The timeout allows 250 ms
@@ -83,22 +83,6 @@ impl ClockState {
     fn real_us(&self, cluster_us: u64) -> u64 {
         let real_us = (u128::from(cluster_us) * u128::from(self.real)).div_ceil(u128::from(self.cluster));
         u64::try_from(real_us).unwrap_or(u64::MAX)
-    }
-}
-
-/// The speed of one node's clock relative to the cluster clock, as the fraction `own / cluster`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClockRate {
-    pub own: u32,
-    pub cluster: u32,
-}
-
-impl ClockRate {
-    /// The rate of a clock that follows cluster time exactly.
-    pub const NORMAL: Self = Self { own: 1, cluster: 1 };
-
-    pub(crate) const fn is_normal(self) -> bool {
-        self.own == self.cluster
     }
 }
 

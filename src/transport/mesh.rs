@@ -15,7 +15,7 @@ pub(crate) use super::delay_line::Counts;
 use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
 use super::probes::{ClockReading, LinkMeasurements, Prober, probes_due};
-use super::sent::{SENT_RETENTION_US, SentMessage};
+use crate::model::sent::{SENT_RETENTION_US, SentMessage};
 use crate::raft::{Envelope, MessageKind, NodeId};
 
 /// The default capacity of a node's inbox and of each link, in messages.

@@ -9,7 +9,6 @@
 //! This module also contains fault injection, the cluster clock, and the framing and TLS code that
 //! the control protocol shares.
 
-pub mod address;
 pub mod admission;
 pub mod alarm;
 pub mod certificate;
@@ -24,7 +23,6 @@ pub mod net;
 pub mod probes;
 pub mod renewal;
 pub mod resolve;
-pub mod sent;
 pub mod tcp;
 #[cfg(test)]
 mod tests;
@@ -36,9 +34,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+pub use crate::model::{Dropped, address};
 use crate::raft::Envelope;
 
 /// One node's end of the network.
@@ -67,26 +65,4 @@ impl fmt::Debug for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Link").field("incoming", &self.incoming).finish_non_exhaustive()
     }
-}
-
-/// Counts the dropped messages between a node and one of its peers, by reason.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Dropped {
-    /// Messages dropped by a fault rule at either end of the link.
-    pub by_rule: u64,
-    /// Messages dropped because the queue to the peer was full.
-    pub by_queue: u64,
-    /// Messages dropped because they waited too long for a connection.
-    pub by_age: u64,
-    /// Messages dropped because this node was too slow to drain its inbox.
-    pub by_inbox: u64,
-    /// Messages dropped because the peer was not attached to the network.
-    #[serde(rename = "by_death")]
-    pub by_detach: u64,
-    /// Outgoing messages that were too long for a frame, or had the wrong sender id or epoch.
-    #[serde(rename = "unfit")]
-    pub invalid: u64,
-    /// The number of incoming messages whose node ids or epoch (start count) differed from those in
-    /// the connection's handshake.
-    pub forged: u64,
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::faults::Rules;
 use super::time::ClusterDuration;
+pub use crate::model::{ClockOffset, LinkMeasurements, ProbeCounts, ProbeLoss};
 use crate::raft::NodeId;
 
 /// Cluster time between two probes to a peer, in microseconds.
@@ -81,65 +82,6 @@ pub(crate) struct ClockReading {
     pub now_us: u64,
     /// See [`Probe::unix_us`].
     pub unix_us: Option<u64>,
-}
-
-/// The number of recent probes that were lost in one direction of a link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeLoss {
-    pub lost: u8,
-    /// The number of recent probes over which `lost` was counted, or 0 if there is no data yet.
-    #[serde(rename = "of")]
-    pub total: u8,
-}
-
-/// An estimate of how far a peer's clock is ahead of this node's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClockOffset {
-    /// The offset in microseconds, which is negative if the peer's clock is behind.
-    pub ahead_us: i64,
-    /// The maximum error of `ahead_us`, positive or negative. It equals half the round-trip time.
-    pub error_us: u64,
-}
-
-/// Monotonic counters for the probes from one peer, since this node started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeCounts {
-    /// The number of probes that the peer has sent, inferred from their sequence numbers.
-    pub sent: u64,
-    pub arrived: u64,
-    /// The number of duplicate probes received.
-    #[serde(rename = "twice")]
-    pub duplicated: u64,
-    /// The number of probes that arrived out of order.
-    #[serde(rename = "overtaken")]
-    pub reordered: u64,
-    /// The number of round trips measured.
-    pub round_trips: u64,
-    /// The sum of all measured round-trip times, in microseconds.
-    pub round_trips_us: u64,
-    /// The approximate size of all Raft messages received from the peer.
-    pub message_bytes: u64,
-}
-
-/// A node's measurements of the links to and from one peer. Times are in microseconds on the node's
-/// cluster clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LinkMeasurements {
-    pub peer: NodeId,
-    /// The time at which this node began to expect probes from the peer. It is reset when this node
-    /// resumes from a pause, and for as long as a local fault rule cuts the link.
-    pub due_since_us: u64,
-    /// The time at which the peer's newest probe arrived.
-    pub heard_at_us: Option<u64>,
-    /// The loss on the link from the peer.
-    pub lost_from: ProbeLoss,
-    /// The loss on the link to the peer, as last reported by the peer.
-    pub lost_to: ProbeLoss,
-    /// The round-trip time, excluding the time spent at the peer.
-    pub round_trip_us: Option<u64>,
-    /// The peer's clock offset, or `None` if it is unknown or both nodes share a clock.
-    pub clock: Option<ClockOffset>,
-    pub counts: ProbeCounts,
 }
 
 /// Returns the number of probes to send now on a link. If injected faults degrade the link without

@@ -33,7 +33,7 @@ pub fn time_to_diagnose(view: &ClusterView) -> Duration {
         node.commit.is_some()
             && node.commit < evidence.leader().and_then(|leader| leader.commit)
             && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0)
-            && evidence.all_problems().iter().all(|(troubled, _)| *troubled != node.id)
+            && evidence.all_problems().iter().all(|(other, _)| *other != node.id)
     };
     let has_just_lost_leader = |node: &NodeView| {
         node.leader.is_none()

@@ -79,7 +79,7 @@ fn health_notes(view: &ClusterView) -> Vec<String> {
         let spare = if spare == 0 { "none".to_owned() } else { spare.to_string() };
         format!("{}; {spare} may fail", insight::membership_words(view))
     });
-    let problems = Some(explanation.reason.missing_words()).filter(|words| is_good && !words.is_empty());
+    let problems = Some(explanation.reason.missing_words()).filter(|description| is_good && !description.is_empty());
     let largest =
         view.nodes.iter().filter_map(|node| Some((node.id, node.vitals.database?))).max_by_key(|(_, size)| size.bytes);
     let database = largest.filter(|_| !matches!(explanation.reason, Reason::Refuses { .. }));

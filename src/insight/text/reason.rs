@@ -485,10 +485,10 @@ impl fmt::Display for Reason {
             Self::Apart { needed, faults, groups, missing } => {
                 let sides = groups.iter().map(format_node_ids).collect::<Vec<_>>().join(" | ");
                 let sides = if sides.is_empty() { sides } else { format!("the network is split into {sides}") };
-                let what = [faults.join("; "), sides, describe_problems(missing)];
-                let what: Vec<_> = what.into_iter().filter(|part| !part.is_empty()).collect();
-                let colon = if what.is_empty() { "" } else { ": " };
-                write!(f, "no {needed} nodes are connected{colon}{}", what.join(", "))
+                let parts = [faults.join("; "), sides, describe_problems(missing)];
+                let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+                let colon = if parts.is_empty() { "" } else { ": " };
+                write!(f, "no {needed} nodes are connected{colon}{}", parts.join(", "))
             }
             Self::LeaderCutOff { leader, half, reaches, needed, missing, .. } => {
                 let of = voter_set_suffix(*half);

@@ -8,19 +8,21 @@
 //! [`CommandSet`]. The free functions use the default state machine.
 
 mod simulation;
+mod vocabulary;
 
 use std::borrow::Cow;
 
+use self::vocabulary::{EXAMPLES, HELP, READ, SUBMIT, SUGGESTIONS, VERBS};
+
+use super::address::{self, Purpose};
 use super::operation::{
     Access, ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, Pace, STALLED_US, StoredFile,
+    Target,
 };
-use super::target::Target;
 use super::topic::Topic;
 use super::values::{self, ValueError, did_you_mean, print_chance};
-use super::vocabulary::{EXAMPLES, HELP, READ, SUBMIT, SUGGESTIONS, VERBS};
 use crate::machine::{self, CommandSet};
 use crate::raft::{Index, MessageKind, NodeId};
-use crate::transport::address::{self, Purpose};
 use crate::util::text::sanitize_str;
 use crate::util::units::exact_duration;
 

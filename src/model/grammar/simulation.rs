@@ -1,10 +1,10 @@
 //! Parses the operations that only simulated clusters support.
 
 use super::{GrammarError, Parser};
+use crate::model::MessagePattern;
 use crate::model::simulation::{Breakpoint, Release, SimulationOperation};
 use crate::model::values::{self, ValueError};
 use crate::raft::{MessageKind, Role};
-use crate::transport::faults::MessagePattern;
 
 /// The maximum length of a branch name.
 const NAME_MAX: usize = 24;

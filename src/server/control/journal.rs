@@ -25,9 +25,9 @@ use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::model::event::{ClusterEvent, ClusterEventKind};
-use crate::model::milestones::{JournalEntry, JournalPart};
+use crate::model::journal::{JournalEntry, JournalPart};
 use crate::model::narrate;
-use crate::model::own_report::RunState;
+use crate::model::native_report::RunState;
 use crate::raft::{Event, EventKind, NodeId};
 use crate::transport::time::ClusterTime;
 use crate::util::codec::{self, base64};

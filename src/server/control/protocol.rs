@@ -29,18 +29,18 @@ use serde::{Deserialize, Serialize};
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::LogEntry;
+use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{
     BackupPart, Fault, FaultView, FollowDetail, Member, NodeReply as ControlReply, Precondition,
 };
-use crate::model::observation::LinkState;
+use crate::model::native_report::{OwnReport, RunState, Surroundings};
 pub use crate::model::operation::Level;
 use crate::model::operation::{Access, Links};
-use crate::model::own_report::{OwnReport, RunState, Surroundings};
+use crate::model::sent::SentMessage;
 use crate::raft::status::Status;
 use crate::raft::{Epoch, Index, MemberChange, NodeId};
 use crate::transport::alarm::AlarmKind;
-use crate::transport::sent::SentMessage;
 
 /// The first bytes of a console's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";

@@ -6,9 +6,9 @@
 use super::journal::ENTRIES_MAX;
 use super::protocol::{BackupPart, ControlReply, Member, NodeState, Welcome};
 use crate::model::LogEntry;
+use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
-use crate::model::observation::MEMBERS_MAX;
-use crate::model::own_report::{OwnReport, RunState};
+use crate::model::native_report::{OwnReport, RunState};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};

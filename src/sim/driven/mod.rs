@@ -20,11 +20,11 @@ use super::world::World;
 use crate::check::{CheckResult, Violation};
 use crate::machine::kv::KvCommand;
 use crate::machine::sessions::{SessionLimits, SessionRequest};
+use crate::model::sent::SentMessage;
 use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::{FixedLimits, Index, MessageKind, NodeId, Options, Role, Term, Ticket, Ticks};
 use crate::storage::faults::{DiskRules, TornTail};
 use crate::transport::faults::{MessagePattern, Rules};
-use crate::transport::sent::SentMessage;
 
 /// The minimum latency and the maximum jitter of a healthy write or sync, in microseconds.
 const DISK_US: (u64, u64) = (200, 600);

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::model::sent::{SENT_RETENTION_US, SentMessage};
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::transport::faults::{DropReason, MessagePattern};
-use crate::transport::sent::{SENT_RETENTION_US, SentMessage};
 
 /// The sender, receiver and kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

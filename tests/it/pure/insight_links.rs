@@ -1,8 +1,8 @@
 //! Tests for link diagnosis and maintenance warnings.
 
 use raft_tui::insight::{Reachability, UpkeepLimits, answer, broken_links, groups, link, spare, upkeep, verdict};
+use raft_tui::model::cluster_view::LinkState;
 use raft_tui::model::grammar::parse;
-use raft_tui::model::observation::LinkState;
 use raft_tui::model::{ClockOffset, ClusterView, DiskSpace, LinkRule, Links, Operation, Reach, Topic};
 use raft_tui::raft::NodeId;
 

@@ -1,7 +1,7 @@
 //! A sample cluster history, built from session observations and a node's journal.
 
 use raft_tui::insight::History;
-use raft_tui::model::milestones::{JournalEntry, JournalPart};
+use raft_tui::model::journal::{JournalEntry, JournalPart};
 use raft_tui::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
 use raft_tui::raft::{Cause, Event, EventKind, NodeId, Term};
 

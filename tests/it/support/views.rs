@@ -4,7 +4,7 @@ use raft_tui::node::ClientOutcome;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_tui::model::observation::LinkState;
+use raft_tui::model::cluster_view::LinkState;
 use raft_tui::model::{
     Access, ActiveFault, Alarm, Answer, Can, Capabilities, ClientsView, ClusterEvent, ClusterEventKind, ClusterView,
     Hosting, Latency, LinkRule, Links, LoadView, LogFacts, Metrics, NodeView, Observation, OwnReport, Pace, Reach,

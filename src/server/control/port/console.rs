@@ -19,7 +19,7 @@ use super::outbox::{Outbox, OutboxItem};
 use super::reply::Waiter;
 use super::state::ServerState;
 use crate::model::event::ClusterEvent;
-use crate::model::own_report::Surroundings;
+use crate::model::native_report::Surroundings;
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
     ALARM_KINDS_SINCE, ControlReply, ENVIRONMENT_SINCE, FollowDetail, FromConsole, FromNode, NodeState,

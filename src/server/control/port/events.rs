@@ -9,7 +9,7 @@ use tokio::sync::{Notify, broadcast, oneshot};
 
 use super::EVENT_BUFFER_CAPACITY;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
-use crate::model::milestones::{self, JournalPart};
+use crate::model::journal::{self, JournalPart};
 use crate::raft::NodeId;
 use crate::server::control::journal::Journal;
 use crate::server::control::protocol::FollowDetail;

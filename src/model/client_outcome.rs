@@ -1,11 +1,60 @@
-//! The reason that a client request did not succeed.
+//! The outcome of a client request, and the reasons for a failure.
 
 use std::borrow::Cow;
 use std::fmt;
 
+use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::raft::ChangeRefusal;
+use crate::raft::{ChangeRefusal, Index, LogPosition, NodeId};
+
+/// The outcome of a client's request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientOutcome {
+    /// The command was applied on this node.
+    Applied {
+        /// The index and term of the command's log entry.
+        position: LogPosition,
+        /// The state machine's reply.
+        reply: Bytes,
+    },
+    /// The answer to a query.
+    Value {
+        /// The applied index at the time of the query.
+        index: Index,
+        /// The state machine's reply.
+        reply: Bytes,
+    },
+    /// This node is not the leader. The request had no effect.
+    NotLeader {
+        /// The leader, if this node knows it.
+        leader: Option<NodeId>,
+    },
+    /// The request was rejected and had no effect, because too many commands are waiting to be
+    /// committed or applied.
+    Busy {
+        /// The total size of the pending entries.
+        uncommitted_bytes: u64,
+    },
+    /// The command had no effect and never will.
+    NotApplied {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
+    /// The command may take effect later, or never.
+    Unknown {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
+    /// The read was not answered. It can be repeated, because reads change nothing.
+    ReadFailed {
+        #[serde(rename = "why")]
+        reason: FailureReason,
+    },
+    /// The client's session has expired, so the command's outcome is unknown. An earlier attempt
+    /// may have been applied, but no retry will be.
+    SessionExpired,
+}
 
 /// Why a request was not applied, or why its outcome is unknown.
 ///

@@ -29,7 +29,7 @@ pub struct SentMessage {
 impl SentMessage {
     /// Summarizes a message that was sent at `sent_us`.
     pub(crate) fn new(envelope: &Envelope, sent_us: u64, due_us: Option<u64>) -> Self {
-        let (says_yes, index) = match &envelope.message {
+        let (is_success, index) = match &envelope.message {
             Message::PreVoteReply { granted, .. } | Message::RequestVoteReply { granted } => (Some(*granted), None),
             Message::AppendEntries(append) => (None, append.entries.last().map(|entry| entry.index)),
             Message::AppendEntriesReply(reply) => match reply.outcome {
@@ -50,6 +50,6 @@ impl SentMessage {
             | Message::TransferVote { .. }
             | Message::Removed { .. } => (None, None),
         };
-        Self { to: envelope.to, kind: envelope.message.kind(), is_success: says_yes, index, sent_us, due_us }
+        Self { to: envelope.to, kind: envelope.message.kind(), is_success, index, sent_us, due_us }
     }
 }

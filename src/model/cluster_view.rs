@@ -1,21 +1,19 @@
 //! The observed state of a whole cluster. It reflects node reports, never requested changes.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::alarm::{Alarm, AlarmKind};
 use super::engine_info::EngineInfo;
-use super::event::OutageParts;
 use super::forecast::ForecastLog;
+use super::history::Past;
+use super::metrics::Latency;
+use super::native_report::RunState;
 use super::node_view::NodeView;
 use super::operation::{self, LinkRule, Links, Pace};
-use super::own_report::RunState;
-use super::past::{Before, PastFault, PastLag, PastLeader, PastMoment};
-use crate::check::live::SafetyView;
-use crate::node::meters::Latency;
+use super::safety::SafetyView;
 use crate::raft::{Configuration, NodeId, Term};
-use crate::transport::alarm::AlarmKind;
 
 /// An active injected fault. Its link rules are in [`ClusterView::links`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,47 +102,6 @@ impl SessionMode {
             Self::Observe => needed == operation::Access::Viewer,
             Self::Armed { access, .. } => needed <= *access,
         }
-    }
-}
-
-/// A non-fatal problem that a node has detected in itself or in a peer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Alarm {
-    /// The node that reports the alarm.
-    pub node: NodeId,
-    pub kind: AlarmKind,
-    /// The node that has the problem, which may be a peer of the one that reports it.
-    pub about: NodeId,
-    /// A description of the problem and how to fix it.
-    pub text: String,
-    /// The sequence number that the session assigns, starting at 1. Nodes leave it at 0.
-    pub number: u64,
-    /// The cluster time at which the session first saw the alarm.
-    pub since_us: u64,
-}
-
-impl Alarm {
-    /// Returns the display prefix that names the reporting node. Alarms raised by the console have
-    /// no prefix, because their node may be healthy.
-    #[must_use]
-    pub fn prefix(&self) -> String {
-        match self.kind {
-            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
-            AlarmKind::Reported(_) => format!("{}: ", self.node),
-            _ => format!("alarm on {}: ", self.node),
-        }
-    }
-
-    /// An alarm of no particular kind, about the node that reports it.
-    #[must_use]
-    pub const fn new(node: NodeId, text: String) -> Self {
-        Self::of_kind(node, AlarmKind::Other, text)
-    }
-
-    /// An alarm about the node that reports it.
-    #[must_use]
-    pub const fn of_kind(node: NodeId, kind: AlarmKind, text: String) -> Self {
-        Self { node, kind, about: node, text, number: 0, since_us: 0 }
     }
 }
 
@@ -471,80 +428,6 @@ impl ClusterView {
     /// Returns the fault rules that apply to messages from `from` to `to`.
     pub fn rules_on(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = LinkRule> + '_ {
         self.links.iter().filter(move |link| link.links.covers(from, to)).map(|link| link.rule)
-    }
-}
-
-/// The cluster history that a session has recorded.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Past {
-    /// The observed leaders, oldest first.
-    pub leaders: Vec<PastLeader>,
-    /// The observed write outages, oldest first.
-    pub interruptions: Vec<Interruption>,
-    /// The peak lag of each node that is currently behind.
-    pub lags: Vec<PastLag>,
-    /// The journal events from before the session.
-    pub before: Arc<Before>,
-    /// The completed one-second timeline samples, oldest first.
-    pub moments: Arc<VecDeque<PastMoment>>,
-    /// The timeline sample for the current second.
-    pub now: Option<PastMoment>,
-    /// The injected faults and node outages, ordered by start time.
-    pub faults: Vec<PastFault>,
-}
-
-impl Past {
-    /// Returns the history as it was known at `now_us`.
-    #[must_use]
-    pub fn until(&self, now_us: u64) -> Self {
-        let is_over = |at_us: &u64| *at_us <= now_us;
-        let known = |began_us: u64| began_us <= now_us;
-        let interruption = |item: &Interruption| Interruption {
-            noticed_us: item.noticed_us.filter(is_over),
-            elected_us: item.elected_us.filter(is_over),
-            ended_us: item.ended_us.filter(is_over),
-            ..item.clone()
-        };
-        let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
-        let moments = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
-        Self {
-            leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
-            interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
-            lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
-            before: Arc::clone(&self.before),
-            moments: Arc::new(moments.collect()),
-            now: None,
-            faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
-        }
-    }
-}
-
-/// A period in which writes were slow or stalled.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Interruption {
-    pub began_us: u64,
-    /// The time at which a node first requested votes, if there was an election.
-    pub noticed_us: Option<u64>,
-    /// The time at which the leader that ended the outage was elected, if there was an election.
-    pub elected_us: Option<u64>,
-    /// The time at which writes resumed, or `None` during the outage.
-    pub ended_us: Option<u64>,
-    /// The cluster view that best shows the cause of the outage.
-    pub seen: Arc<ClusterView>,
-}
-
-impl Interruption {
-    /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
-    /// `now_us`.
-    #[must_use]
-    pub fn outage(&self, now_us: u64) -> OutageParts {
-        let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
-        OutageParts {
-            for_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),
-            detect_us: until(self.noticed_us, Some(self.began_us)),
-            elect_us: until(self.elected_us, self.noticed_us),
-            commit_us: until(self.ended_us, self.elected_us),
-        }
     }
 }
 

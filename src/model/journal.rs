@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::ClusterEventKind;
-use super::own_report::RunState;
+use super::native_report::RunState;
 use crate::raft::EventKind;
 
 /// One event in a node's journal.

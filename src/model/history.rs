@@ -1,8 +1,12 @@
 //! The data types of a session's history. Times are the session's cluster time unless stated
 //! otherwise.
 
-use super::event::ClusterEvent;
-use crate::node::meters::Latency;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::cluster_view::ClusterView;
+use super::event::{ClusterEvent, OutageParts};
+use super::metrics::Latency;
 use crate::raft::{NodeId, Term};
 
 /// A cluster's write status, without details.
@@ -121,4 +125,78 @@ pub struct PastLag {
     pub at_us: u64,
     /// The number of entries that the node lacked.
     pub entries: u64,
+}
+
+/// The cluster history that a session has recorded.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Past {
+    /// The observed leaders, oldest first.
+    pub leaders: Vec<PastLeader>,
+    /// The observed write outages, oldest first.
+    pub interruptions: Vec<Interruption>,
+    /// The peak lag of each node that is currently behind.
+    pub lags: Vec<PastLag>,
+    /// The journal events from before the session.
+    pub before: Arc<Before>,
+    /// The completed one-second timeline samples, oldest first.
+    pub moments: Arc<VecDeque<PastMoment>>,
+    /// The timeline sample for the current second.
+    pub now: Option<PastMoment>,
+    /// The injected faults and node outages, ordered by start time.
+    pub faults: Vec<PastFault>,
+}
+
+impl Past {
+    /// Returns the history as it was known at `now_us`.
+    #[must_use]
+    pub fn until(&self, now_us: u64) -> Self {
+        let is_over = |at_us: &u64| *at_us <= now_us;
+        let known = |began_us: u64| began_us <= now_us;
+        let interruption = |item: &Interruption| Interruption {
+            noticed_us: item.noticed_us.filter(is_over),
+            elected_us: item.elected_us.filter(is_over),
+            ended_us: item.ended_us.filter(is_over),
+            ..item.clone()
+        };
+        let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
+        let moments = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
+        Self {
+            leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
+            interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
+            lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
+            before: Arc::clone(&self.before),
+            moments: Arc::new(moments.collect()),
+            now: None,
+            faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
+        }
+    }
+}
+
+/// A period in which writes were slow or stalled.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Interruption {
+    pub began_us: u64,
+    /// The time at which a node first requested votes, if there was an election.
+    pub noticed_us: Option<u64>,
+    /// The time at which the leader that ended the outage was elected, if there was an election.
+    pub elected_us: Option<u64>,
+    /// The time at which writes resumed, or `None` during the outage.
+    pub ended_us: Option<u64>,
+    /// The cluster view that best shows the cause of the outage.
+    pub seen: Arc<ClusterView>,
+}
+
+impl Interruption {
+    /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
+    /// `now_us`.
+    #[must_use]
+    pub fn outage(&self, now_us: u64) -> OutageParts {
+        let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
+        OutageParts {
+            for_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),
+            detect_us: until(self.noticed_us, Some(self.began_us)),
+            elect_us: until(self.elected_us, self.noticed_us),
+            commit_us: until(self.ended_us, self.elected_us),
+        }
+    }
 }

@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::node::meters::{LogFacts, Metrics};
+use super::metrics::{Dropped, LinkMeasurements, LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
-use crate::transport::Dropped;
-use crate::transport::probes::LinkMeasurements;
 
 /// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

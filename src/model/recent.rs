@@ -71,7 +71,7 @@ fn push_bounded<T>(list: &mut Vec<T>, item: T, max: usize) {
 
 impl Recent {
     /// Updates the history from a protocol event.
-    pub(super) fn record_event(&mut self, event: &Event) {
+    pub(crate) fn record_event(&mut self, event: &Event) {
         match event.kind {
             EventKind::VoteRefused { candidate, pre, why } => {
                 let refused = RefusedVote { candidate, pre_vote: pre, why };

@@ -1,0 +1,236 @@
+//! Non-fatal problems that nodes report. Code must branch on an alarm's kind, never on its text.
+
+use serde::{Deserialize, Serialize};
+
+use crate::raft::NodeId;
+
+/// A non-fatal problem that a node has detected in itself or in a peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alarm {
+    /// The node that reports the alarm.
+    pub node: NodeId,
+    pub kind: AlarmKind,
+    /// The node that has the problem, which may be a peer of the one that reports it.
+    pub about: NodeId,
+    /// A description of the problem and how to fix it.
+    pub text: String,
+    /// The sequence number that the session assigns, starting at 1. Nodes leave it at 0.
+    pub number: u64,
+    /// The cluster time at which the session first saw the alarm.
+    pub since_us: u64,
+}
+
+impl Alarm {
+    /// Returns the display prefix that names the reporting node. Alarms raised by the console have
+    /// no prefix, because their node may be healthy.
+    #[must_use]
+    pub fn prefix(&self) -> String {
+        match self.kind {
+            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
+            AlarmKind::Reported(_) => format!("{}: ", self.node),
+            _ => format!("alarm on {}: ", self.node),
+        }
+    }
+
+    /// An alarm of no particular kind, about the node that reports it.
+    #[must_use]
+    pub const fn new(node: NodeId, text: String) -> Self {
+        Self::of_kind(node, AlarmKind::Other, text)
+    }
+
+    /// An alarm about the node that reports it.
+    #[must_use]
+    pub const fn of_kind(node: NodeId, kind: AlarmKind, text: String) -> Self {
+        Self { node, kind, about: node, text, number: 0, since_us: 0 }
+    }
+}
+
+/// The category of an alarm. The variants are part of the control protocol and of recordings, so
+/// only append to them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AlarmKind {
+    /// The alarm has no known kind, because it comes from an older or a newer release.
+    #[default]
+    Other,
+    /// A data directory was wiped, restored from an old copy, or duplicated.
+    DataDirectory,
+    /// Two nodes cannot complete a TLS handshake.
+    Tls,
+    /// A certificate expires soon, or the renewed certificate cannot be used.
+    Certificate,
+    /// A node has the wrong id, belongs to another cluster, or speaks no common protocol version.
+    Identity,
+    /// A node is not at the address where its peers expect it.
+    Address,
+    /// Nodes differ in settings or versions.
+    Settings,
+    /// A node halted, and gave its peers this reason.
+    Halted { why: String },
+    /// A node halted on a safety violation.
+    Violation { evidence: String },
+    /// A disk is slow or failing, or a file is damaged.
+    Disk,
+    /// The token file is unusable, or a port is unprotected.
+    Access,
+    /// The database has reached its quota, and the cluster refuses writes.
+    NoSpace,
+    /// The cluster has detected corrupt data, and refuses writes.
+    Corrupt,
+    /// Messages from a peer often arrive late, as they do when packets are lost.
+    LateMessages,
+    /// A certificate is near the end of its lifetime, or past it.
+    CertificateExpiry,
+    /// Members hold different data. If `is_outlier` is set, the member named in the alarm disagrees
+    /// with a majority that holds identical data.
+    Diverged { is_outlier: bool },
+    /// An address leads to a server of another cluster. `is_member` is set if it is the address of
+    /// the member named in the alarm.
+    OtherCluster { is_member: bool },
+    /// A third-party Raft system, such as etcd, indicates that one of its members has this problem.
+    Reported(Cause),
+    /// The server at `address` has a problem, but is not a known member. The node id in such an
+    /// alarm has no meaning.
+    Endpoint { address: String, cause: Cause },
+}
+
+/// A problem with a member of a third-party Raft system, inferred from that system's replies. The
+/// variants are stored in recordings, so add new ones only at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Cause {
+    /// The certificate on the member's peer port has expired, or does not list the member's
+    /// address.
+    PeerCertificate,
+    /// The member runs at a different address from the one in the member list.
+    PeerAddress,
+    /// The member is running with its replicated storage (JetStream in NATS) turned off.
+    StorageOff,
+    /// The member responds, but does not run its replica of the Raft group.
+    ReplicaStopped,
+    /// The member is near its configured storage limit.
+    StorageLimit,
+    /// The member cannot write its Raft log.
+    LogError,
+    Sealed,
+    /// The server has no data, and has not joined a cluster.
+    Uninitialized,
+    /// The server responds, but the cluster does not list it as a member.
+    NotMember,
+    /// The server does not respond, and the cluster does not list it as a member.
+    Dropped,
+    /// The member's process runs, but does not serve clients.
+    NotReady,
+    Defragmenting,
+    /// The member aborts TLS handshakes with an internal error.
+    HandshakeError,
+    FileDescriptors,
+    SlowCommits,
+    SlowRequests,
+    SlowNetwork,
+    SendFailures,
+    FailedProposals,
+    CatchingUp,
+    /// The member is behind the leader and is not catching up.
+    Stuck,
+    /// The member fails the health check of its Raft system, such as etcd.
+    Unhealthy,
+    /// The address belongs to a proxy, so individual members cannot be reached through it.
+    Proxy,
+    /// The server responds, but is not configured to run Raft, or has shut Raft down.
+    NoRaft,
+    /// The member runs, but has no connection to the other members.
+    Disconnected,
+    /// The member passes its health check, but ordinary requests hang or fail.
+    RequestsFail,
+}
+
+impl Cause {
+    /// Returns the name used in JSON output.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::PeerCertificate => "peer-certificate",
+            Self::PeerAddress => "peer-address",
+            Self::StorageOff => "storage-off",
+            Self::ReplicaStopped => "replica-stopped",
+            Self::StorageLimit => "storage-limit",
+            Self::LogError => "log-error",
+            Self::Sealed => "sealed",
+            Self::Uninitialized => "uninitialized",
+            Self::NotMember => "not-member",
+            Self::Dropped => "dropped",
+            Self::NotReady => "not-ready",
+            Self::Defragmenting => "defragmenting",
+            Self::HandshakeError => "handshake-error",
+            Self::FileDescriptors => "file-descriptors",
+            Self::SlowCommits => "slow-commits",
+            Self::SlowRequests => "slow-requests",
+            Self::SlowNetwork => "slow-network",
+            Self::SendFailures => "send-failures",
+            Self::FailedProposals => "failed-proposals",
+            Self::CatchingUp => "catching-up",
+            Self::NoRaft => "no-raft",
+            Self::Disconnected => "disconnected",
+            Self::RequestsFail => "requests-fail",
+            Self::Proxy => "proxy",
+            Self::Stuck => "stuck",
+            Self::Unhealthy => "unhealthy",
+        }
+    }
+
+    /// Whether this problem can stop a member from taking part in Raft. Such a problem can explain
+    /// missing messages or a missing leader.
+    pub(crate) const fn can_disable(self) -> bool {
+        matches!(
+            self,
+            Self::PeerCertificate
+                | Self::PeerAddress
+                | Self::NoRaft
+                | Self::Disconnected
+                | Self::StorageOff
+                | Self::ReplicaStopped
+                | Self::StorageLimit
+                | Self::LogError
+                | Self::Uninitialized
+                | Self::NotMember
+        )
+    }
+
+    /// Whether this problem is usually just a symptom. If so, the underlying problem is more useful
+    /// to report.
+    pub(crate) const fn is_secondary(self) -> bool {
+        matches!(self, Self::SlowRequests | Self::SendFailures | Self::FailedProposals | Self::Stuck | Self::Unhealthy)
+    }
+}
+
+impl AlarmKind {
+    /// Returns the name used in JSON output.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Other => "other",
+            Self::DataDirectory => "data-directory",
+            Self::Tls => "tls",
+            Self::Certificate | Self::CertificateExpiry => "certificate",
+            Self::Identity => "identity",
+            Self::Address => "address",
+            Self::Settings | Self::OtherCluster { .. } => "settings",
+            Self::Diverged { .. } => "diverged",
+            Self::Reported(cause) | Self::Endpoint { cause, .. } => cause.name(),
+            Self::Halted { .. } => "halted",
+            Self::Violation { .. } => "violation",
+            Self::Disk => "disk",
+            Self::Access => "access",
+            Self::NoSpace => "no-space",
+            Self::Corrupt => "corrupt",
+            Self::LateMessages => "late-messages",
+        }
+    }
+
+    /// Whether the cluster refuses all writes while the alarm lasts.
+    pub(crate) const fn stops_writes(&self) -> bool {
+        matches!(self, Self::NoSpace | Self::Corrupt)
+    }
+
+    /// Whether this kind of problem keeps the affected node from communicating with its peers.
+    pub(crate) const fn excludes_node(&self) -> bool {
+        matches!(self, Self::DataDirectory | Self::Tls | Self::Identity | Self::Address)
+    }
+}
