@@ -11,6 +11,10 @@ pub(crate) mod consoles;
 pub(crate) mod mutants;
 #[path = "../tests/it/support/node_dirs.rs"]
 pub(crate) mod node_dirs;
+#[path = "../tests/it/support/probes.rs"]
+pub(crate) mod probes;
+#[path = "../tests/it/support/screen.rs"]
+pub(crate) mod screen;
 #[path = "../tests/it/support/scripted.rs"]
 pub(crate) mod scripted;
 #[path = "../tests/it/support/second_machine.rs"]

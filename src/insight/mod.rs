@@ -12,6 +12,8 @@ pub mod logs;
 mod maintenance;
 mod problem_tracker;
 pub mod report;
+#[cfg(test)]
+mod tests;
 mod text;
 mod verdict;
 

@@ -32,6 +32,8 @@ pub mod refusal;
 mod safety;
 pub mod sent;
 pub mod simulation;
+#[cfg(test)]
+mod tests;
 pub mod topic;
 pub mod values;
 

@@ -8,6 +8,8 @@
 
 pub mod file;
 mod format1;
+#[cfg(test)]
+mod tests;
 pub mod traces;
 
 use std::collections::{BTreeMap, VecDeque};

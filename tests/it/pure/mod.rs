@@ -2,23 +2,12 @@
 
 mod cli_preferences;
 mod cli_repeats;
-mod control_grammar;
-mod control_impact;
-mod control_narrate;
-mod control_values;
 mod drill_advice;
 mod drill_files;
 mod drill_history;
 mod drill_verdicts;
-mod forecast;
-mod insight;
-mod insight_advice;
-mod insight_causes;
-mod insight_links;
-mod recordings;
 mod scene_files;
 mod tidy;
-mod traces;
 mod tui_attached;
 mod tui_demo;
 mod tui_drills;

@@ -1,12 +1,11 @@
 //! Tests for forecasts and their evaluation.
 
-use raft_tui::insight::{Scorekeeper, expected, forecast, judge};
-use raft_tui::model::{
+use crate::insight::{Scorekeeper, expected, forecast, judge};
+use crate::model::{
     ActiveFault, ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, Judgement, ObservedOutcome,
     RunState, Undecided, grammar,
 };
-use raft_tui::raft::{Cause, Event, EventKind, Index, LogPosition, NodeId, Term, TermRun};
-
+use crate::raft::{Cause, Event, EventKind, Index, LogPosition, NodeId, Term, TermRun};
 use crate::support::probes::{probe, silence};
 use crate::support::views::{change, healthy, leader};
 

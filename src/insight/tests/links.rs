@@ -1,11 +1,10 @@
 //! Tests for link diagnosis and maintenance warnings.
 
-use raft_tui::insight::{Reachability, UpkeepLimits, answer, broken_links, groups, link, spare, upkeep, verdict};
-use raft_tui::model::cluster_view::LinkState;
-use raft_tui::model::grammar::parse;
-use raft_tui::model::{ClockOffset, ClusterView, DiskSpace, LinkRule, Links, Operation, Reach, Topic};
-use raft_tui::raft::NodeId;
-
+use crate::insight::{Reachability, UpkeepLimits, answer, broken_links, groups, link, spare, upkeep, verdict};
+use crate::model::cluster_view::LinkState;
+use crate::model::grammar::parse;
+use crate::model::{ClockOffset, ClusterView, DiskSpace, LinkRule, Links, Operation, Reach, Topic};
+use crate::raft::NodeId;
 use crate::support::probes::{probe, silence};
 use crate::support::views::healthy;
 
@@ -61,7 +60,7 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
         ("the fault ended a moment ago", |view| view.nodes[1].surroundings.links[0].due_since_us = 99_000_000),
         ("the sender has just started", |view| view.nodes[0].surroundings.links[0].due_since_us = 98_000_000),
         ("the sender is down", |view| {
-            view.nodes[0].run_state = raft_tui::model::RunState::Crashed { at_us: 1 };
+            view.nodes[0].run_state = crate::model::RunState::Crashed { at_us: 1 };
         }),
     ];
     for (case, change) in explained {
@@ -116,9 +115,9 @@ fn maintenance_warnings_include_measured_values() {
         link.clock = Some(ClockOffset { ahead_us: clock, error_us: 300 });
     }
     view.nodes[1].surroundings.certificate_days = Some(12);
-    view.alarms.push(raft_tui::model::Alarm::of_kind(
+    view.alarms.push(crate::model::Alarm::of_kind(
         view.nodes[1].id,
-        raft_tui::model::AlarmKind::CertificateExpiry,
+        crate::model::AlarmKind::CertificateExpiry,
         String::new(),
     ));
     // The certificate of n3 is short-lived, so n3 raises no alarm.

@@ -1,12 +1,15 @@
+//! Tests for parsing and printing operations.
+
 use bytes::Bytes;
 use proptest::prelude::*;
-use raft_tui::machine::kv;
-use raft_tui::model::grammar::{Grammar, WAIT_TIMEOUT_US, parse, print, read_line};
-use raft_tui::model::{
+
+use crate::machine::kv;
+use crate::model::grammar::{Grammar, WAIT_TIMEOUT_US, parse, print, read_line};
+use crate::model::{
     ClockRate, Condition, Level, LinkRule, Links, MemberOperation, Operation, Pace, STALLED_US, StoredFile, Target,
     Topic,
 };
-use raft_tui::raft::{Index, MessageKind, NodeId};
+use crate::raft::{Index, MessageKind, NodeId};
 
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
@@ -409,7 +412,7 @@ proptest! {
     #[test]
     fn arbitrary_input_gives_sanitized_errors(line in "\\PC{0,40}|(cut|delay|loss|wait|load|pace|partition|read|submit)[ -~\u{1b}é]{0,30}") {
         if let Err(error) = parse(&line) {
-            prop_assert!(raft_tui::util::text::is_safe(&error.sentence), "{:?}", error.sentence);
+            prop_assert!(crate::util::text::is_safe(&error.sentence), "{:?}", error.sentence);
             prop_assert!(error.at <= line.len());
         }
     }

@@ -1,8 +1,9 @@
-use raft_tui::model::narrate::{Severity, sentence, severity};
-use raft_tui::model::{ClusterEvent, ClusterEventKind, OutageParts, RunState};
-use raft_tui::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
-use raft_tui::raft::{Cause, Epoch, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term, Ticket};
+//! Tests for the messages and severities of events.
 
+use crate::model::narrate::{Severity, sentence, severity};
+use crate::model::{ClusterEvent, ClusterEventKind, OutageParts, RunState};
+use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
+use crate::raft::{Cause, Epoch, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term, Ticket};
 use Severity::{Error, Info, Notice, Warn};
 
 const N1: NodeId = NodeId(1);

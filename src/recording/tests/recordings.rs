@@ -4,22 +4,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use raft_tui::model::grammar::Grammar;
-use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, EntryContent, LogEntry, Pace, RunState};
-use raft_tui::raft::{LogPosition, NodeId};
-use raft_tui::recording::file::{FORMAT, RecordingError};
-use raft_tui::recording::{Record, Recorded, Recording, SessionRecorder};
-use raft_tui::tui::TuiOptions;
-use raft_tui::tui::branches::Branches;
-use raft_tui::tui::capture::Canvas;
-use raft_tui::tui::changes::is_worth_recording;
-use raft_tui::tui::event_log::EventLine;
-use raft_tui::tui::replay::Replay;
-use raft_tui::tui::seek::Seek;
-use raft_tui::tui::state::State;
 
+use crate::model::grammar::Grammar;
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, EntryContent, LogEntry, Pace, RunState};
+use crate::raft::{LogPosition, NodeId};
+use crate::recording::file::{FORMAT, RecordingError};
+use crate::recording::{Record, Recorded, Recording, SessionRecorder};
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::tui::TuiOptions;
+use crate::tui::branches::Branches;
+use crate::tui::capture::Canvas;
+use crate::tui::changes::is_worth_recording;
+use crate::tui::event_log::EventLine;
+use crate::tui::replay::Replay;
+use crate::tui::seek::Seek;
+use crate::tui::state::State;
 
 /// Returns the cluster at `tenth` tenths of a second. Follower N crashes after N seconds.
 fn at(tenth: u64) -> ClusterView {
@@ -277,7 +277,7 @@ fn only_idle_real_time_views_are_rate_limited() {
     let mut idle = ClusterView { pace: Pace::REAL, ..at(0) };
     views::change(&mut idle.nodes[2], |report| report.metrics.applied_per_second = 0.0);
     let later = |view: &ClusterView, now_us| ClusterView { now_us, ..view.clone() };
-    assert!(raft_tui::insight::is_idle(&idle));
+    assert!(crate::insight::is_idle(&idle));
     assert!(!is_worth_recording(&idle, &later(&idle, 50_000)));
     assert!(is_worth_recording(&later(&idle, 990_000), &later(&idle, 1_040_000)));
     let crashed = ClusterView { nodes: at(10).nodes, ..idle.clone() };
@@ -323,7 +323,7 @@ fn exported_script_does_not_wait_while_clock_is_stopped() {
         let line = format!("$ {operation}: done");
         recorder.record(200, Record::Answer { at_us: 200_000, line, is_good: true, is_milestone: false });
     }
-    let script = raft_tui::cli::export::script::script(recorder.recording(), Grammar::default());
+    let script = crate::cli::export::script::script(recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(lines, ["wait leader", "stop", "crash n1", "resume", "wait leader", "heal"]);
 }

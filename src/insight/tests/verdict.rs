@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use raft_tui::insight::{Presence, Verdict, answer, explain, presence, sentence, spare, up, verdict};
-use raft_tui::model::{
+
+use crate::insight::{Presence, Verdict, answer, explain, presence, sentence, spare, up, verdict};
+use crate::model::{
     ActiveFault, ClusterView, Hosting, Interruption, LinkRule, LinkState, Links, NodeView, Operation, Past, RunState,
     Target, Topic, grammar,
 };
-use raft_tui::raft::rng::Rng;
-use raft_tui::raft::{Index, LogPosition, MemberChange, NodeId, Role};
-
+use crate::raft::rng::Rng;
+use crate::raft::{Index, LogPosition, MemberChange, NodeId, Role};
 use crate::support::board;
 use crate::support::screen::Screen;
 use crate::support::views::{
@@ -282,7 +282,7 @@ fn remedy_is_offered_only_with_permission() {
     assert!(explain_topic(&view, "").ends_with("; try `heal`"), "{}", explain_topic(&view, ""));
     let offers = |view: &ClusterView| Screen::new(80, 24, view.clone()).keys("w").shows(&["Enter", "heal"]);
     assert!(offers(&view), "armed for a drill");
-    view.session.may = raft_tui::model::Access::Viewer;
+    view.session.may = crate::model::Access::Viewer;
     assert!(!offers(&view), "a viewer should not be offered the remedy");
 }
 
@@ -335,7 +335,7 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
         board::unheard(view, 1, "no reports from n1 for 4s");
     };
     let others = |view: &mut ClusterView| {
-        view.clients = raft_tui::model::ClientsView::default();
+        view.clients = crate::model::ClientsView::default();
         change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 50.0);
     };
     let mut cut = healthy(5);

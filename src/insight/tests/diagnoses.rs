@@ -3,17 +3,16 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use raft_tui::insight::{History, Reason, answer};
-use raft_tui::model::{
+use crate::insight::{History, Reason, answer};
+use crate::model::{
     ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterView, DatabaseSize, Interruption,
     LedTerm, LinkRule, LinkState, Links, NodeView, OwnReport, Past, PastLag, PastLeader, Polling, RefusedVote,
     ReplacedRun, RunState, Surroundings, Topic, Vitals,
 };
-use raft_tui::raft::event::{ProgressMode, StepDownReason, VoteRefusal};
-use raft_tui::raft::{
+use crate::raft::event::{ProgressMode, StepDownReason, VoteRefusal};
+use crate::raft::{
     Cause, Configuration, Event, EventKind, Index, LogPosition, MemberChange, NodeId, PeerStatus, Role, Term,
 };
-
 use crate::support::views::{
     attached, broken_disks, busy, change, deaf, election, fresh, healthy, partitioned, runs, stopped,
 };
@@ -344,7 +343,7 @@ fn refuse_connections(node: &mut NodeView) {
 #[test]
 fn leader_exit_is_not_diagnosed_as_disk_problem() {
     let view = idle_polled(|view| view.nodes.iter_mut().filter(|node| node.is_leader()).for_each(refuse_connections));
-    assert_eq!(raft_tui::insight::concerns(&view), []);
+    assert_eq!(crate::insight::concerns(&view), []);
     assert!(!answer(&view, Topic::Writes).sentence().contains("disk"));
 }
 
@@ -352,12 +351,12 @@ fn leader_exit_is_not_diagnosed_as_disk_problem() {
 fn state_is_unknown_when_all_polls_fail() {
     let view = idle_polled(|view| view.nodes.iter_mut().for_each(refuse_connections));
     assert_eq!(answer(&view, Topic::Writes).reason.name(), "view-lost");
-    assert_eq!(raft_tui::insight::up(&view), None);
+    assert_eq!(crate::insight::up(&view), None);
 }
 
 /// Extracts the names of all `Reason` variants from the source code.
 fn names() -> Vec<String> {
-    let source = include_str!("../../../src/insight/diagnose/reason.rs");
+    let source = include_str!("../diagnose/reason.rs");
     let names = source
         .split("impl Reason")
         .nth(1)

@@ -1,7 +1,6 @@
 //! Tests for estimating whether an operation costs the leader or the quorum.
 
-use raft_tui::model::{RunState, grammar, impact};
-
+use crate::model::{RunState, grammar, impact};
 use crate::support::views::healthy;
 
 #[test]

@@ -1,16 +1,15 @@
 //! Tests for replaying node traces in the dashboard.
 
-use raft_tui::model::ClusterView;
-use raft_tui::model::grammar::Grammar;
-use raft_tui::raft::{Index, NodeId, Role, Term};
-use raft_tui::recording::traces::Traces;
-use raft_tui::sim::{Limits, Profile, RunPlan, World};
-use raft_tui::tui::replay::Replay;
-use raft_tui::tui::seek::Seek;
-
+use crate::model::ClusterView;
+use crate::model::grammar::Grammar;
+use crate::raft::{Index, NodeId, Role, Term};
+use crate::recording::traces::Traces;
+use crate::sim::{Limits, Profile, RunPlan, World};
 use crate::support::screen::Screen;
-use crate::support::sweep::sweep;
 use crate::support::views;
+use crate::tui::replay::Replay;
+use crate::tui::seek::Seek;
+use crate::util::sweep::sweep;
 
 fn screen(traces: Traces) -> (Replay, Screen) {
     let mut replay = Replay::of_file(traces.recording(), Grammar::default());
@@ -63,10 +62,10 @@ fn simulator_trace_replays_to_final_state() {
     for seed in 1..=sweep(1, 8) {
         let mut traces = Traces::default();
         let mut applied = Vec::new();
-        let mut take = |line: &raft_tui::check::trace::TraceLine| {
+        let mut take = |line: &crate::check::trace::TraceLine| {
             let json = serde_json::to_string(&line.json()).expect("the trace line should serialize");
             traces.line(&json).unwrap_or_else(|why| panic!("{json}: {why}"));
-            if let raft_tui::check::trace::TraceRecord::Apply { at, .. } = line.record {
+            if let crate::check::trace::TraceRecord::Apply { at, .. } = line.record {
                 applied.push((line.node, at.index));
             }
         };

@@ -1,11 +1,12 @@
 //! Tests for parsing command arguments.
 
 use proptest::prelude::*;
-use raft_tui::model::values::{
+
+use crate::model::values::{
     ValueError, did_you_mean, duration, groups, link, node, nodes, pace, percent, rate, split_first_word,
 };
-use raft_tui::raft::NodeId;
-use raft_tui::util::text::is_safe;
+use crate::raft::NodeId;
+use crate::util::text::is_safe;
 
 fn ids(numbers: &[u64]) -> Vec<NodeId> {
     numbers.iter().copied().map(NodeId).collect()

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use raft_tui::engine::kind::{EngineKind, EngineOptions};
-use raft_tui::insight::answer;
-use raft_tui::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Reach, RunState, Topic};
-
+use crate::engine::kind::{EngineKind, EngineOptions};
+use crate::insight::answer;
+use crate::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Reach, RunState, Topic};
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.

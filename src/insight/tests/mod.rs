@@ -1,0 +1,7 @@
+//! Tests for diagnoses, advice and forecasts.
+
+mod advice;
+mod diagnoses;
+mod forecast;
+mod links;
+mod verdict;

@@ -1,0 +1,4 @@
+//! Tests for recordings and their conversion from traces.
+
+mod recordings;
+mod traces;
