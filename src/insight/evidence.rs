@@ -83,16 +83,16 @@ pub(super) struct Evidence<'a> {
 }
 
 pub(super) fn age_us(node: &NodeView) -> u64 {
-    node.reach.as_ref().and_then(|reach| reach.age_us).unwrap_or(0)
+    node.reach.as_ref().and_then(|connection| connection.age_us).unwrap_or(0)
 }
 
 impl<'a> Evidence<'a> {
     pub(super) fn of(view: &'a ClusterView) -> Self {
         let reported = view.nodes.iter().filter(|node| node.role.is_some() && may_run(node));
-        let every_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.every_us)).max();
+        let interval_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.every_us)).max();
         Self {
             view,
-            stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(every_us.unwrap_or(0))),
+            stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(interval_us.unwrap_or(0))),
             silent_us: reported.map(age_us).min(),
             max_election_timeout_us: 2 * impact::shortest_election_timeout(&view.nodes) * TICK_US,
         }

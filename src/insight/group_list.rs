@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::evidence::Evidence;
-use super::evidence::{is_lost_by_peers, is_up_by_peers};
+use super::evidence::{Evidence, is_lost_by_peers, is_up_by_peers};
 use super::{Hold, NextStep, Presence, Reachability, Verdict, answer, link, presence, up, verdict};
 use crate::model::{ClusterView, ConnectFailure, NodeView, RunState, Topic};
 use crate::util::text::safe;
@@ -60,8 +59,11 @@ fn cause(view: &ClusterView, node: &NodeView) -> Option<String> {
         return Some(super::text::reason::describe_problems(&[(id, Hold::Lost)]));
     }
     if let RunState::Unreachable { why: reason, .. } = &node.run_state {
-        let failure =
-            node.reach.as_ref().and_then(|reach| reach.failure).filter(|failure| *failure != ConnectFailure::Other);
+        let failure = node
+            .reach
+            .as_ref()
+            .and_then(|connection| connection.failure)
+            .filter(|failure| *failure != ConnectFailure::Other);
         return Some(format!(
             "{id} is unreachable ({})",
             failure.map_or_else(|| safe(reason), |kind| kind.name().to_owned())

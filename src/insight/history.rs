@@ -194,11 +194,11 @@ impl History {
         past.now = match past.now.take() {
             Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.joined(&now)),
             Some(over) => {
-                let moments = Arc::make_mut(&mut past.moments);
-                if moments.len() == SAMPLES_MAX {
-                    moments.pop_front();
+                let samples = Arc::make_mut(&mut past.moments);
+                if samples.len() == SAMPLES_MAX {
+                    samples.pop_front();
                 }
-                moments.push_back(over);
+                samples.push_back(over);
                 Some(now)
             }
             None => Some(now),
@@ -245,8 +245,8 @@ impl History {
             let unix_us = entry.unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
             if unix_us < began_unix_us {
                 let since_us = began_unix_us - unix_us;
-                let happened = ClusterEvent { number: 0, at_us: entry.at_us, what: entry.what };
-                before.events.push(EarlierEvent { since_us, unix_us, last: entry.last, happened });
+                let event = ClusterEvent { number: 0, at_us: entry.at_us, what: entry.what };
+                before.events.push(EarlierEvent { since_us, unix_us, last: entry.last, happened: event });
             }
         }
         before.events.sort_by_key(|event| event.unix_us);
@@ -279,9 +279,9 @@ impl Evidence<'_> {
     /// Estimates the cluster time that a lagging node needs to catch up.
     pub(super) fn catches_up_in_us(&self, node: NodeId, entries: u64) -> Option<u64> {
         let most = self.view.past.lags.iter().find(|lag| lag.node == node)?;
-        let took_us = self.view.now_us.saturating_sub(most.at_us);
+        let elapsed_us = self.view.now_us.saturating_sub(most.at_us);
         let done = most.entries.checked_sub(entries).filter(|done| *done > 0)?;
-        Some(u64::try_from(u128::from(took_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))
+        Some(u64::try_from(u128::from(elapsed_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))
     }
 }
 
@@ -322,16 +322,16 @@ pub struct Lately {
 #[must_use]
 pub fn lately(view: &ClusterView) -> Option<Lately> {
     let from_us = view.now_us.saturating_sub(RECENT_WINDOW_US);
-    let moments = view.past.moments.iter().rev().take_while(|sample| sample.at_us >= from_us);
-    let mut moments: Vec<_> = view.past.now.iter().chain(moments).collect();
-    moments.reverse();
+    let samples = view.past.moments.iter().rev().take_while(|sample| sample.at_us >= from_us);
+    let mut samples: Vec<_> = view.past.now.iter().chain(samples).collect();
+    samples.reverse();
     // Samples taken during a stall have no rate and count as zero.
-    let rates: Vec<_> = moments.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
+    let rates: Vec<_> = samples.iter().map(|sample| sample.per_second.unwrap_or(0.0)).collect();
     let per_second = rates.iter().sum::<f32>() / rates.len().max(1) as f32;
-    let mut usual: Vec<_> = moments.iter().filter_map(|sample| sample.latency.p50_us).collect();
+    let mut usual: Vec<_> = samples.iter().filter_map(|sample| sample.latency.p50_us).collect();
     usual.sort_unstable();
     let p50_us = usual.get(usual.len() / 2).copied();
-    let p99_us = moments.iter().filter_map(|sample| sample.latency.p99_us).max();
+    let p99_us = samples.iter().filter_map(|sample| sample.latency.p99_us).max();
     (per_second > 0.0).then_some(Lately { per_second, latency: Latency { p50_us, p99_us }, rates })
 }
 

@@ -72,7 +72,7 @@ pub fn upkeep(view: &ClusterView) -> Vec<Upkeep> {
         database: node.vitals.database,
         disk: node.surroundings.disk,
         clock_us: clock(node.id),
-        version: node.reach.as_ref().map(|reach| reach.version.clone()).filter(|version| !version.is_empty()),
+        version: node.reach.as_ref().map(|connection| connection.version.clone()).filter(|version| !version.is_empty()),
     };
     reporting.iter().map(one).collect()
 }

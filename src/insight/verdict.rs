@@ -175,8 +175,8 @@ pub fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     }
     let mut view = ClusterView { stopped: false, ..view.clone() };
     // Stopped processes cannot change, so their last reports are still current.
-    for reach in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.reach.as_mut()) {
-        reach.age_us = reach.age_us.and(Some(0));
+    for connection in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.reach.as_mut()) {
+        connection.age_us = connection.age_us.and(Some(0));
     }
     Cow::Owned(view)
 }

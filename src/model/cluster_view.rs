@@ -278,10 +278,10 @@ impl ClusterView {
     pub fn unix_us_at(&self, at_us: u64) -> Option<u64> {
         // The clock may have been stopped or changed speed, so extrapolate from the preceding
         // sample.
-        let moments = &self.past.moments;
-        let after = moments.partition_point(|moment| moment.at_us <= at_us);
-        let known = after.checked_sub(1).and_then(|position| moments.get(position)).filter(|_| after < moments.len());
-        let (then_us, unix_us) = known.map_or((self.now_us, self.unix_us), |moment| (moment.at_us, moment.unix_us));
+        let samples = &self.past.moments;
+        let after = samples.partition_point(|sample| sample.at_us <= at_us);
+        let known = after.checked_sub(1).and_then(|position| samples.get(position)).filter(|_| after < samples.len());
+        let (then_us, unix_us) = known.map_or((self.now_us, self.unix_us), |sample| (sample.at_us, sample.unix_us));
         let since_us = i128::from(at_us) - i128::from(then_us);
         let real_us = since_us * i128::from(self.pace.real) / i128::from(self.pace.cluster.max(1));
         (unix_us > 0).then(|| u64::try_from(i128::from(unix_us) + real_us).ok()).flatten()
@@ -292,7 +292,7 @@ impl ClusterView {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// Running nodes that call themselves leader, newest term first. More than one is possible for
+    /// Running nodes that claim to be leader, newest term first. More than one is possible for
     /// a while: the older ones are stale and cannot commit.
     #[must_use]
     pub fn self_declared_leaders(&self) -> Vec<&NodeView> {

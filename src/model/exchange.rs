@@ -137,7 +137,7 @@ pub struct FaultView {
 pub enum BackupPart {
     /// The node has frozen its state for the backup.
     Begun {
-        /// The snapshot's metadata. Its size and checksum are not known yet.
+        /// The snapshot's metadata. Its size and checksum are still unset.
         covers: Box<SnapshotMeta>,
         /// The state machine's summary of the backup's contents.
         summary: String,

@@ -159,13 +159,13 @@ impl Past {
             ..item.clone()
         };
         let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
-        let moments = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
+        let samples = self.moments.iter().chain(&self.now).take_while(|item| known(item.at_us)).copied();
         Self {
             leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
             interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
             lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
             before: Arc::clone(&self.before),
-            moments: Arc::new(moments.collect()),
+            moments: Arc::new(samples.collect()),
             now: None,
             faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
         }

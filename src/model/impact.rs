@@ -303,7 +303,7 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
     });
     let quorum = takes && left.is_empty();
     let cluster = safe(&view.name).trim().to_owned();
-    let wants = match lost {
+    let confirmation = match lost {
         None if !quorum => String::new(),
         Some(leader) if !quorum => leader.id.to_string(),
         _ if cluster.is_empty() => String::from("quorum"),
@@ -317,7 +317,7 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
         (targets, _) if projected.cut.is_empty() => format_node_ids(targets),
         (targets, _) => format!("{}: {}", format_node_ids(targets), links(&projected)),
     };
-    let lasts = if matches!(operation, Operation::Pause(_)) {
+    let duration = if matches!(operation, Operation::Pause(_)) {
         "until it is resumed (P)"
     } else if projected.stopped.is_empty() {
         "until it is healed (H), expires, or this console exits"
@@ -330,10 +330,10 @@ pub fn of(view: &ClusterView, operation: &Operation) -> Option<Impact> {
         line: safe(&grammar::print(operation)),
         object,
         count: format!("{taken} of {} nodes would stop counting toward the majority", view.nodes.len()),
-        lasts,
+        lasts: duration,
         leader: lost.is_some(),
         quorum,
-        wants,
+        wants: confirmation,
     })
 }
 

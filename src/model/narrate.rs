@@ -113,8 +113,10 @@ pub fn sentence(cluster_event: &ClusterEvent) -> Option<String> {
         ClusterEventKind::Applied { node, index, command, .. } => {
             Some(format!("{node} applies entry {index}: {}", quote(command)))
         }
-        ClusterEventKind::Faults { what: text } => Some(format!("by the operator: {}", safe(text))),
-        ClusterEventKind::Clock { what: text } | ClusterEventKind::Forecast { what: text, .. } => Some(safe(text)),
+        ClusterEventKind::Faults { what: message } => Some(format!("by the operator: {}", safe(message))),
+        ClusterEventKind::Clock { what: message } | ClusterEventKind::Forecast { what: message, .. } => {
+            Some(safe(message))
+        }
         ClusterEventKind::Outage(outage) => Some(format!("writes stopped {outage}")),
         ClusterEventKind::Dropped { from, to, kind, count } => match kind {
             MessageKind::RequestVote
@@ -213,10 +215,10 @@ pub fn answer(answer: &Answer) -> String {
 pub fn answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     match answer {
         Answer::Done(text) => safe(text),
-        Answer::Client { outcome, node, took_us } => client_outcome(outcome, *node, *took_us, commands),
+        Answer::Client { outcome, node, took_us: elapsed_us } => client_outcome(outcome, *node, *elapsed_us, commands),
         Answer::Status(view) => who_leads(view),
-        Answer::Refused { why: reason, .. } => format!("refused: {}", safe(reason)),
-        Answer::TimedOut { why: reason } => format!("timed out: {}", safe(reason)),
+        Answer::Refused { why: message, .. } => format!("refused: {}", safe(message)),
+        Answer::TimedOut { why: message } => format!("timed out: {}", safe(message)),
     }
 }
 
@@ -251,8 +253,8 @@ pub const SESSION_EXPIRED: &str =
     "the client's session has expired; the command may have been applied: read to find out";
 
 /// Describes the outcome of a client command or query.
-fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, took_us: u64, commands: &dyn CommandSet) -> String {
-    let took = duration(took_us);
+fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, elapsed_us: u64, commands: &dyn CommandSet) -> String {
+    let took = duration(elapsed_us);
     match outcome {
         ClientOutcome::Applied { position, reply } => {
             let reply = commands.describe_reply(reply);

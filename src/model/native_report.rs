@@ -16,7 +16,7 @@ pub enum RunState {
     Running,
     /// The node was paused deliberately.
     Paused,
-    /// The node's process ended without a clean shutdown, through an injected or a real crash.
+    /// The node's process exited without a clean shutdown, through an injected or a real crash.
     Crashed {
         /// The time of the crash, in real time since the session began.
         at_us: u64,

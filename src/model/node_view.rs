@@ -402,7 +402,8 @@ impl NodeView {
     /// Whether the node is believed to be running but its last report is too old to trust.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        self.is_running() && self.reach.as_ref().and_then(|reach| reach.age_us).is_some_and(|age| age >= STALE_US)
+        self.is_running()
+            && self.reach.as_ref().and_then(|connection| connection.age_us).is_some_and(|age| age >= STALE_US)
     }
 
     /// Returns the connection error if this console cannot reach the node.
@@ -413,7 +414,7 @@ impl NodeView {
 
     #[must_use]
     pub fn indirect(&self) -> IndirectEvidence {
-        self.reach.as_ref().map(|reach| reach.indirect).unwrap_or_default()
+        self.reach.as_ref().map(|connection| connection.indirect).unwrap_or_default()
     }
 
     #[must_use]

@@ -99,7 +99,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     Some(projected)
 }
 
-/// Discards the link measurements of nodes that were stopped, since their silence is no link
+/// Discards the link measurements of nodes that were stopped, since their silence is not a link
 /// failure.
 fn forget_probes(projected: &mut ClusterView, nodes: &[NodeId]) {
     for node in &mut projected.nodes {

@@ -187,14 +187,14 @@ impl From<TransferError> for Refused {
 
 impl Refused {
     #[must_use]
-    pub fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
-        Self { code, why: reason.into() }
+    pub fn new(code: RefusalCode, message: impl Into<String>) -> Self {
+        Self { code, why: message.into() }
     }
 
     /// Creates the error for an unconfirmed operation, which may or may not take effect.
     #[must_use]
-    pub fn unknown(reason: impl Into<String>) -> Self {
-        Self::new(RefusalCode::TimedOut, reason)
+    pub fn unknown(message: impl Into<String>) -> Self {
+        Self::new(RefusalCode::TimedOut, message)
     }
 
     /// Whether the operation may still take effect. Such an outcome must never be shown as

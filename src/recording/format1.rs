@@ -76,7 +76,7 @@ struct OldReach {
 
 impl From<OldNode> for NodeView {
     fn from(old: OldNode) -> Self {
-        let reach = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| Reach {
+        let connection = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| Reach {
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,
@@ -88,7 +88,7 @@ impl From<OldNode> for NodeView {
         });
         Self {
             is_learner: old.is_learner,
-            reach,
+            reach: connection,
             surroundings: old.surroundings,
             sent: old.sent,
             reported_us: old.reported_us,

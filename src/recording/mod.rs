@@ -113,8 +113,8 @@ impl Block {
             let Record::View(view) = &mut recorded.record else { continue };
             for node in &mut view.nodes {
                 LogEntry::sanitize_all(&mut node.tail);
-                if let Some((reach, evidence)) = node.reach.as_mut().zip(indirect.remove(&node.id)) {
-                    reach.indirect = evidence;
+                if let Some((connection, evidence)) = node.reach.as_mut().zip(indirect.remove(&node.id)) {
+                    connection.indirect = evidence;
                 }
             }
             for (id, label) in view.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?))) {

@@ -94,9 +94,9 @@ impl Evidence<'_> {
                 return leads.then_some(Reason::LeaderStays { leader, for_us, at_least, counted });
             }
         };
-        let reason = self.lost_terms().first().map(|(_, _, reason)| *reason);
-        let missing = reason.map_or_else(|| self.election_triggers(), |reason| self.step_down_causes(reason));
-        Some(Reason::LeadersChange { times, within_us, why: reason, missing })
+        let cause = self.lost_terms().first().map(|(_, _, cause)| *cause);
+        let problems = cause.map_or_else(|| self.election_triggers(), |cause| self.step_down_causes(cause));
+        Some(Reason::LeadersChange { times, within_us, why: cause, missing: problems })
     }
 
     /// Returns the link and disk problems that can trigger elections.

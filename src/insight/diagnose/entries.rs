@@ -2,9 +2,8 @@
 //!
 //! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
-use super::reason::{Hold, Reason};
-use crate::insight::evidence::unreachable_problem;
-use crate::insight::evidence::{Evidence, Presence};
+use super::reason::{Half, Hold, Reason};
+use crate::insight::evidence::{Evidence, Presence, unreachable_problem};
 use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
@@ -53,7 +52,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// Whether a node still calls itself leader although another one leads a newer term.
+    /// Whether a node still claims to be leader although another one leads a newer term.
     pub(super) fn explain_deposed(&self, node: &NodeView, leader: &NodeView) -> Option<Reason> {
         let term = node.term?;
         let newer = leader.term?;
@@ -78,50 +77,57 @@ impl Evidence<'_> {
                 return self.explain_partition(view.quorum());
             }
             let voters = view.members.weakest(reaches);
-            let missing = voters.iter().copied().filter(|voter| !reaches(*voter));
-            let missing: Vec<_> =
-                missing.filter_map(|voter| Some((voter, self.replication_problem(leader, voter, None)?))).collect();
+            let problems = voters.iter().copied().filter(|voter| !reaches(*voter));
+            let problems: Vec<_> =
+                problems.filter_map(|voter| Some((voter, self.replication_problem(leader, voter, None)?))).collect();
             let reaches = voters.iter().filter(|voter| reaches(**voter)).count();
             let needed = voters.len() / 2 + 1;
             let term = leader.term;
-            let half = self.voter_set(voters);
-            return Reason::LeaderCutOff { leader: leader.id, term, half, reaches, needed, missing };
+            let voter_set = self.voter_set(voters);
+            return Reason::LeaderCutOff {
+                leader: leader.id,
+                term,
+                half: voter_set,
+                reaches,
+                needed,
+                missing: problems,
+            };
         }
-        let (copies, half) = self.count_replicas(leader, index);
-        let ReplicaCount { have, needed, missing } = copies;
+        let (copies, voter_set) = self.count_replicas(leader, index);
+        let ReplicaCount { have, needed, missing: problems } = copies;
         if have < needed {
-            return Reason::NotReplicated { half, index, have, needed, missing };
+            return Reason::NotReplicated { half: voter_set, index, have, needed, missing: problems };
         }
         let term = leader.term_at(index);
         let term_start = first_of_own_term(leader);
         if let Some((term, term_start)) = term.zip(term_start).filter(|(_, term_start)| *term_start > index) {
-            let ReplicaCount { have, needed, missing } = self.count_replicas(leader, term_start).0;
+            let ReplicaCount { have, needed, missing: problems } = self.count_replicas(leader, term_start).0;
             // Report slow disks as the cause, regardless of which entry is waiting.
             if have < needed
-                && !missing.is_empty()
-                && missing.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. }))
+                && !problems.is_empty()
+                && problems.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. }))
             {
-                return Reason::NotReplicated { half, index: term_start, have, needed, missing };
+                return Reason::NotReplicated { half: voter_set, index: term_start, have, needed, missing: problems };
             }
             if have < needed {
-                return Reason::EarlierTerm { index, term, own: term_start, have, needed, missing };
+                return Reason::EarlierTerm { index, term, own: term_start, have, needed, missing: problems };
             }
         }
         Reason::Committing { index }
     }
 
-    fn count_replicas(&self, leader: &NodeView, index: Index) -> (ReplicaCount, super::reason::Half) {
+    fn count_replicas(&self, leader: &NodeView, index: Index) -> (ReplicaCount, Half) {
         let has = |voter: NodeId| match leader.follower(voter) {
             Some(follower) => follower.counted && follower.match_index >= Some(index),
             None => voter == leader.id && durable(leader) >= Some(index),
         };
         let voters = self.view.members.weakest(has);
         let lacks = voters.iter().copied().filter(|voter| !has(*voter));
-        let missing =
+        let problems =
             lacks.filter_map(|voter| Some((voter, self.replication_problem(leader, voter, Some(index))?))).collect();
         let have = voters.iter().filter(|voter| has(**voter)).count();
         let needed = voters.len() / 2 + 1;
-        (ReplicaCount { have, needed, missing }, self.voter_set(voters))
+        (ReplicaCount { have, needed, missing: problems }, self.voter_set(voters))
     }
 
     fn reaches_majority(&self, node: &NodeView) -> bool {

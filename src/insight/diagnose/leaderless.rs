@@ -36,9 +36,9 @@ impl Evidence<'_> {
         if let Some(reason) = self.explain_leaders_step_down() {
             return reason;
         }
-        let missing = self.faulty_links();
-        if !missing.is_empty() && (elections >= MANY_ELECTIONS || self.is_overdue()) {
-            return Reason::VotesLate { missing };
+        let problems = self.faulty_links();
+        if !problems.is_empty() && (elections >= MANY_ELECTIONS || self.is_overdue()) {
+            return Reason::VotesLate { missing: problems };
         }
         if elections >= MANY_ELECTIONS {
             return Reason::SplitVotes { elections };
@@ -52,22 +52,22 @@ impl Evidence<'_> {
         if let Some(candidate) = candidate.filter(|candidate| candidate.status().is_some()) {
             return self.explain_not_elected(candidate, needed);
         }
-        let unheard = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.is_reporting(node));
-        let unheard: Vec<_> = self.view.members.voters().iter().filter(unheard).copied().collect();
+        let not_reporting = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.is_reporting(node));
+        let not_reporting: Vec<_> = self.view.members.voters().iter().filter(not_reporting).copied().collect();
         if self.view.is_polled() && self.is_overdue() {
-            let mut missing = self.broken_links(None);
-            if !missing.is_empty() {
-                missing.splice(
+            let mut problems = self.broken_links(None);
+            if !problems.is_empty() {
+                problems.splice(
                     ..0,
-                    unheard.iter().filter_map(|id| Some((*id, self.presence_problem(self.view.node(*id)?)?))),
+                    not_reporting.iter().filter_map(|id| Some((*id, self.presence_problem(self.view.node(*id)?)?))),
                 );
-                return Reason::NobodyCanWin { missing };
+                return Reason::NobodyCanWin { missing: problems };
             }
-            if unheard.is_empty() {
+            if not_reporting.is_empty() {
                 return Reason::NoLeaderUnexplained;
             }
         }
-        Reason::NoLeader { unheard }
+        Reason::NoLeader { unheard: not_reporting }
     }
 
     /// Whether the cluster has had no leader for more than two election timeouts.
@@ -89,8 +89,8 @@ impl Evidence<'_> {
         let status = candidate.status();
         let refusals = status.map_or(&[][..], |status| &status.refusals);
         let clause = |voter: NodeId| {
-            let refusal = self.recent().find(|(node, _)| node.id == voter)?.1.refused.iter();
-            Some((voter, refusal.into_iter().find(|refusal| refusal.candidate == candidate.id)?.why))
+            let refused = self.recent().find(|(node, _)| node.id == voter)?.1.refused.iter();
+            Some((voter, refused.into_iter().find(|refusal| refusal.candidate == candidate.id)?.why))
         };
         let by: Vec<_> = refusals.iter().filter_map(|voter| clause(*voter)).collect();
         if !by.is_empty() && !self.view.members.is_majority(|voter| !refusals.contains(&voter)) {
@@ -130,9 +130,9 @@ impl Evidence<'_> {
             return true;
         }
         let refused = |reason: VoteRefusal| {
-            let mut refusal =
+            let mut refusals =
                 self.recent().filter(|(node, _)| node.id == voter).flat_map(|(_, recent)| &recent.refused);
-            refusal.any(|refusal| refusal.candidate == candidate && refusal.why == reason)
+            refusals.any(|refusal| refusal.candidate == candidate && refusal.why == reason)
         };
         let is_newer = || self.last_of(voter) > self.last_of(candidate) || refused(VoteRefusal::Quarantined);
         self.voting_problem(voter, ignore).is_none()
@@ -172,18 +172,18 @@ impl Evidence<'_> {
                 .max_by_key(|node| self.last_of(*node))
         {
             let last = self.last_of(newest);
-            let lack: Vec<_> = self
+            let lagging: Vec<_> = self
                 .voters()
                 .filter(|node| self.candidacy_problem(*node, Ignore::Nothing).is_none() && self.last_of(*node) < last)
                 .collect();
-            if !lack.is_empty() {
-                let missing = self.leadership_obstacles(newest).into_iter().chain(self.inactive_voters()).collect();
-                return Reason::NewestAway { newest, last: last.index, lack, missing };
+            if !lagging.is_empty() {
+                let problems = self.leadership_obstacles(newest).into_iter().chain(self.inactive_voters()).collect();
+                return Reason::NewestAway { newest, last: last.index, lack: lagging, missing: problems };
             }
         }
         let barred = |node: NodeId| Some((node, self.candidacy_problem(node, Ignore::Nothing)?));
-        let missing: Vec<_> = self.voters().filter_map(barred).chain(self.cut_links()).collect();
-        Reason::NobodyCanWin { missing }
+        let problems: Vec<_> = self.voters().filter_map(barred).chain(self.cut_links()).collect();
+        Reason::NobodyCanWin { missing: problems }
     }
 
     /// Returns the problems that keep the node with the newest log from becoming leader.
@@ -246,9 +246,15 @@ impl Evidence<'_> {
                 .get(term)
                 .is_none_or(|won| won.ago_us < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout_us)
         });
-        let (term, leader, reason) = *lost.first()?;
-        let missing = self.step_down_causes(reason);
-        (lost.len() > 1).then_some(Reason::LeadersStepDown { leader, term, why: reason, times: lost.len(), missing })
+        let (term, leader, cause) = *lost.first()?;
+        let problems = self.step_down_causes(cause);
+        (lost.len() > 1).then_some(Reason::LeadersStepDown {
+            leader,
+            term,
+            why: cause,
+            times: lost.len(),
+            missing: problems,
+        })
     }
 
     /// Returns the disk or link problems that match a step-down reason.

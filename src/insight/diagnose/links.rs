@@ -4,8 +4,7 @@
 //! and no fault is injected. A link without measurements is unknown.
 
 use super::reason::{Hold, Reason};
-use crate::insight::evidence::is_confirmed_by_peers;
-use crate::insight::evidence::{Evidence, age_us};
+use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
 use crate::insight::text::reason::describe_problems;
 use crate::model::{AlarmKind, ClusterView, LinkMeasurements, NodeView, ProbeLoss, RunState};
 use crate::raft::{NodeId, Role};

@@ -28,9 +28,9 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId, Role};
 
-/// Whether `broken` is a link problem with an endpoint that is already listed in `missing`.
-fn has_listed_endpoint(missing: &[(NodeId, Hold)], broken: &Hold) -> bool {
-    matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if missing.iter().any(|(node, _)| node == from || node == to))
+/// Whether `broken` is a link problem with an endpoint that is already listed in `problems`.
+fn has_listed_endpoint(problems: &[(NodeId, Hold)], broken: &Hold) -> bool {
+    matches!(broken, Hold::Broken { from, to } | Hold::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
 }
 
 /// A diagnosis, with its evidence and a suggested fix.
@@ -93,7 +93,7 @@ pub fn explain(view: &ClusterView) -> Option<Explanation> {
         Verdict::Slow { .. } => (evidence.explain_writes_wait(), false),
         Verdict::Stalled { .. } => (evidence.explain_writes_wait(), true),
     };
-    // A stall is unlikely to end by itself, so fall back to any applicable remedy.
+    // A stall is unlikely to resolve unaided, so fall back to any applicable remedy.
     let remedy = evidence.remedy(&reason).or_else(|| if is_stalled { evidence.any_remedy() } else { None });
     Some(evidence.with_remedy(reason, remedy))
 }
@@ -170,11 +170,11 @@ impl Evidence<'_> {
 
     /// Builds the diagnosis for a cluster that accepts writes, listing any unhealthy nodes.
     fn explain_healthy(&self, verdict: Verdict) -> Reason {
-        let missing = self.all_problems();
-        if missing.is_empty() && endpoints_disagree(self.view) {
+        let problems = self.all_problems();
+        if problems.is_empty() && endpoints_disagree(self.view) {
             return Reason::EndpointsDisagree { verdict };
         }
-        Reason::Good { verdict, missing }
+        Reason::Good { verdict, missing: problems }
     }
 
     /// Returns all problems of individual nodes and links.
@@ -192,7 +192,7 @@ impl Evidence<'_> {
                 .filter_map(|node| Some((node, problem(node)?)))
                 .collect()
         };
-        let mut missing: Vec<_> = match self.leader() {
+        let mut problems: Vec<_> = match self.leader() {
             Some(leader) => unable(leader),
             None if view.is_polled() && self.commit_source().is_some() => {
                 view.nodes.iter().filter_map(|node| Some((node.id, self.presence_problem(node)?))).collect()
@@ -201,12 +201,12 @@ impl Evidence<'_> {
         };
         // Skip broken links of nodes that are already listed.
         let mut broken = self.broken_links(None);
-        broken.retain(|(_, problem)| !has_listed_endpoint(&missing, problem));
-        missing.extend(broken);
-        missing.retain(|(node, _)| !self.is_in_other_cluster(*node));
-        missing.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
-        self.add_causes(&mut missing);
-        missing
+        broken.retain(|(_, problem)| !has_listed_endpoint(&problems, problem));
+        problems.extend(broken);
+        problems.retain(|(node, _)| !self.is_in_other_cluster(*node));
+        problems.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
+        self.add_causes(&mut problems);
+        problems
     }
 
     /// Returns the problems that do not necessarily prevent a node from acknowledging entries.
@@ -222,16 +222,20 @@ impl Evidence<'_> {
     /// Diagnoses one node. Returns `None` if the cluster-wide diagnosis applies instead.
     fn explain_node(&self, node: NodeId) -> Option<Reason> {
         let Some(member) = self.view.node(node) else { return Some(Reason::NoSuchNode { node }) };
-        let mut missing = self.all_problems();
-        missing.retain(|(id, _)| *id == node);
-        if missing.iter().any(|(_, problem)| matches!(problem, Hold::Reported(_))) {
-            return Some(Reason::NodeBehind { missing });
+        let mut problems = self.all_problems();
+        problems.retain(|(id, _)| *id == node);
+        if problems.iter().any(|(_, problem)| matches!(problem, Hold::Reported(_))) {
+            return Some(Reason::NodeBehind { missing: problems });
         }
         let problem = match self.leader() {
             _ if self.is_in_other_cluster(node) => return Some(Reason::NodeBehind { missing: self.symptoms(member) }),
             Some(leader) if leader.id == node => {
-                let missing = self.symptoms(member);
-                let reason = if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } };
+                let problems = self.symptoms(member);
+                let reason = if problems.is_empty() {
+                    Reason::InStep { node }
+                } else {
+                    Reason::NodeBehind { missing: problems }
+                };
                 return verdict(self.view).is_good().then_some(reason);
             }
             Some(leader) => {
@@ -254,9 +258,9 @@ impl Evidence<'_> {
             return Some(Reason::OnlyHere { node, why: Some(cause.clone()) });
         }
         let problem = problem.or_else(|| apply_lag(member));
-        let mut missing = problem.map_or_else(|| self.broken_links(Some(node)), |problem| vec![(node, problem)]);
-        missing.extend(self.symptoms(member));
-        Some(if missing.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing } })
+        let mut problems = problem.map_or_else(|| self.broken_links(Some(node)), |problem| vec![(node, problem)]);
+        problems.extend(self.symptoms(member));
+        Some(if problems.is_empty() { Reason::InStep { node } } else { Reason::NodeBehind { missing: problems } })
     }
 
     fn explain_writes_wait(&self) -> Reason {
@@ -285,13 +289,19 @@ impl Evidence<'_> {
             }
             return Reason::Alone { nodes: self.reporting().map(|node| node.id).collect() };
         }
-        if let Some(missing) = absent {
-            let is_gone = |voter: NodeId| missing.iter().any(|(gone, _)| *gone == voter);
+        if let Some(problems) = absent {
+            let is_gone = |voter: NodeId| problems.iter().any(|(gone, _)| *gone == voter);
             let voters = view.members.weakest(|voter| !is_gone(voter));
-            let missing: Vec<_> = missing.iter().filter(|(gone, _)| voters.contains(gone)).cloned().collect();
+            let problems: Vec<_> = problems.iter().filter(|(gone, _)| voters.contains(gone)).cloned().collect();
             let total = voters.len();
-            let half = self.voter_set(voters);
-            return Reason::TooFewRun { half, run: total - missing.len(), of: total, needed: total / 2 + 1, missing };
+            let voter_set = self.voter_set(voters);
+            return Reason::TooFewRun {
+                half: voter_set,
+                run: total - problems.len(),
+                of: total,
+                needed: total / 2 + 1,
+                missing: problems,
+            };
         }
         let is_intact = |voter| {
             view.node(voter).is_some_and(|node| self.is_reporting(node))
@@ -372,11 +382,11 @@ impl Evidence<'_> {
     }
 
     /// Returns the first applicable remedy. Halted nodes come last, because they may halt again.
-    fn first_remedy(&self, missing: &[(NodeId, Hold)]) -> Option<Operation> {
-        let (halted, others): (Vec<_>, Vec<_>) = missing.iter().partition(|(_, problem)| *problem == Hold::Halted);
+    fn first_remedy(&self, problems: &[(NodeId, Hold)]) -> Option<Operation> {
+        let (halted, others): (Vec<_>, Vec<_>) = problems.iter().partition(|(_, problem)| *problem == Hold::Halted);
         let remedy = others.into_iter().chain(halted).find_map(|(node, problem)| self.remedy_of(*node, problem))?;
         // Restarting one node may not be enough for a majority.
-        let stopped = missing.iter().filter(|(_, problem)| matches!(problem, Hold::Down | Hold::Halted)).count();
+        let stopped = problems.iter().filter(|(_, problem)| matches!(problem, Hold::Down | Hold::Halted)).count();
         let is_too_few = matches!(remedy, Operation::Restart(_)) && stopped > self.view.quorum();
         Some(if is_too_few { Operation::Restart(Target::All) } else { remedy })
     }
@@ -454,9 +464,9 @@ impl Evidence<'_> {
             return Some(Reason::ReadsNeedCommit { leader: leader.id, term });
         }
         let problem = |node: &NodeView| self.fails_reads(node).then_some(Hold::NotServing).or_else(|| apply_lag(node));
-        let missing: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, problem(node)?))).collect();
-        if !missing.is_empty() {
-            return Some(Reason::NodeBehind { missing });
+        let problems: Vec<_> = self.view.nodes.iter().filter_map(|node| Some((node.id, problem(node)?))).collect();
+        if !problems.is_empty() {
+            return Some(Reason::NodeBehind { missing: problems });
         }
         if leader.status().is_none() && leader.vitals.read_probe.is_none() {
             return None;
@@ -475,9 +485,9 @@ impl Evidence<'_> {
         }
         if recent.is_busy {
             let problem_of = |voter: &NodeId| Some((*voter, self.replication_problem(leader, *voter, None)?));
-            let mut missing: Vec<_> = self.view.members.voters().iter().filter_map(problem_of).collect();
-            missing.extend(apply_lag(leader).map(|problem| (leader.id, problem)));
-            return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, missing });
+            let mut problems: Vec<_> = self.view.members.voters().iter().filter_map(problem_of).collect();
+            problems.extend(apply_lag(leader).map(|problem| (leader.id, problem)));
+            return Some(Reason::Busy { leader: leader.id, bytes: status.uncommitted_bytes, missing: problems });
         }
         let members = &status.configuration;
         if members.is_joint() || members.index() > status.commit {

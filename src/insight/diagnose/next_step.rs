@@ -4,8 +4,7 @@
 //! never run.
 
 use super::reason::{Hold, Reason};
-use crate::insight::evidence::Evidence;
-use crate::insight::evidence::{is_lost_by_peers, is_up_by_peers};
+use crate::insight::evidence::{Evidence, is_lost_by_peers, is_up_by_peers};
 use crate::insight::maintenance::{database_words, is_fragmented, is_nearly_full, missing_sources, too_few_voters};
 use crate::model::narrate::safe;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, NodeView, ReadProbe, Repair, RunState};
@@ -37,20 +36,24 @@ impl std::fmt::Display for NextStep {
 }
 
 pub(super) fn address(node: &NodeView) -> &str {
-    node.reach.as_ref().map(|reach| reach.address.as_str()).filter(|address| !address.is_empty()).unwrap_or("HOST:PORT")
+    node.reach
+        .as_ref()
+        .map(|connection| connection.address.as_str())
+        .filter(|address| !address.is_empty())
+        .unwrap_or("HOST:PORT")
 }
 
 /// Returns advice for a node that its peers can reach but this console cannot.
 fn console_connection_step(member: &NodeView) -> NextStep {
     let node = member.id;
     let address = address(member);
-    NextStep::new(match member.reach.as_ref().and_then(|reach| reach.failure) {
+    NextStep::new(match member.reach.as_ref().and_then(|connection| connection.failure) {
         Some(ConnectFailure::Tls) => format!("check the certificate of {node}, and the CA that this console trusts"),
         Some(ConnectFailure::Denied) => format!("check that {node} accepts the credentials of this console"),
         Some(ConnectFailure::NoAnswer) => {
             format!("read the log of {node}: it may be overloaded, or have reached its limit of open files")
         }
-        _ if member.reach.as_ref().is_none_or(|reach| reach.address.is_empty()) => {
+        _ if member.reach.as_ref().is_none_or(|connection| connection.address.is_empty()) => {
             format!("add the address of {node} to --endpoints")
         }
         _ => format!("check the network from this machine to {address}"),
@@ -98,14 +101,16 @@ impl Evidence<'_> {
                 let through = self.leader().map_or(*node, |leader| leader.id);
                 self.procedure(if all_have_room { Repair::ClearAlarm } else { Repair::Reclaim }, through)
             }
-            Reason::TooFewRun { missing, .. } => Some(self.restore_majority(missing)),
-            Reason::NobodyCanWin { missing } if self.has_lost_majority(missing) => {
+            Reason::TooFewRun { missing: problems, .. } => Some(self.restore_majority(problems)),
+            Reason::NobodyCanWin { missing: problems } if self.has_lost_majority(problems) => {
                 self.procedure(Repair::Recover, self.best_survivor()?)
             }
-            Reason::NoLeader { unheard } if self.is_overdue() && !unheard.is_empty() => Some(NextStep::new(format!(
-                "check on their hosts that {} are running and can reach the other members; this console cannot see that",
-                format_node_ids(unheard)
-            ))),
+            Reason::NoLeader { unheard: not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
+                Some(NextStep::new(format!(
+                    "check on their hosts that {} are running and can reach the other members; this console cannot see that",
+                    format_node_ids(not_reporting)
+                )))
+            }
             Reason::NoLeaderUnexplained => Some(NextStep::new(
                 "read the members' logs for errors about votes, TLS or disks, and check that they can reach each other's peer ports",
             )),
@@ -139,9 +144,9 @@ impl Evidence<'_> {
             }
             // An unidentified endpoint may be the missing member, unless that member's address is
             // known.
-            Reason::Good { missing, .. } => self
+            Reason::Good { missing: problems, .. } => self
                 .endpoint_step()
-                .filter(|_| !missing.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. })))
+                .filter(|_| !problems.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. })))
                 .or_else(of_nodes)
                 .or_else(|| self.maintenance_step())
                 .or_else(|| Some(self.reconnect_step(self.unlisted_unreachable(reason).next()?.0))),
@@ -149,25 +154,25 @@ impl Evidence<'_> {
         }
     }
 
-    fn has_lost_majority(&self, missing: &[(NodeId, Hold)]) -> bool {
-        let is_wiped = |voter| missing.contains(&(voter, Hold::Excluded { kind: AlarmKind::DataDirectory }));
+    fn has_lost_majority(&self, problems: &[(NodeId, Hold)]) -> bool {
+        let is_wiped = |voter| problems.contains(&(voter, Hold::Excluded { kind: AlarmKind::DataDirectory }));
         self.view.knows_voters() && !self.view.members.is_majority(|voter| !is_wiped(voter))
     }
 
-    fn restore_majority(&self, missing: &[(NodeId, Hold)]) -> NextStep {
+    fn restore_majority(&self, problems: &[(NodeId, Hold)]) -> NextStep {
         let responds = |problem: &Hold| matches!(problem, Hold::Sealed | Hold::Reported(_));
         // Members that are only waiting for a majority need no repair.
-        let repairable: Vec<_> = missing
+        let repairable: Vec<_> = problems
             .iter()
             .filter(|(_, problem)| responds(problem) && *problem != Hold::Reported(Cause::NotReady))
             .collect();
-        let absent: Vec<_> = missing.iter().filter(|(_, problem)| !responds(problem)).map(|(node, _)| *node).collect();
-        let first = repairable.first().copied().or_else(|| missing.first().filter(|_| absent.is_empty()));
+        let absent: Vec<_> = problems.iter().filter(|(_, problem)| !responds(problem)).map(|(node, _)| *node).collect();
+        let first = repairable.first().copied().or_else(|| problems.first().filter(|_| absent.is_empty()));
         if let Some((node, problem)) = first
             && let Some(step) = self.step_for(*node, problem)
         {
             let others = format_node_ids(
-                missing
+                problems
                     .iter()
                     .filter(|(other, other_problem)| other != node && other_problem == problem)
                     .map(|(other, _)| other),
@@ -183,9 +188,9 @@ impl Evidence<'_> {
             Hold::Unreachable { failure, .. } => *failure != ConnectFailure::Refused,
             _ => *problem == Hold::Lost,
         };
-        let first = if missing.iter().any(|(_, problem)| *problem == Hold::Halted) {
+        let first = if problems.iter().any(|(_, problem)| *problem == Hold::Halted) {
             format!("fix the cause of each halt, and start {nodes}")
-        } else if missing.iter().any(times_out) {
+        } else if problems.iter().any(times_out) {
             format!(
                 "check {nodes} from another machine, since this console may be on the smaller side of a partition, and start or restart them"
             )
@@ -195,7 +200,7 @@ impl Evidence<'_> {
         // A recovery discards the others' data, so it is not suggested for members that are merely
         // sealed or paused.
         let is_alive = |voter| {
-            missing.iter().all(|(node, problem)| *node != voter || responds(problem) || *problem == Hold::Paused)
+            problems.iter().all(|(node, problem)| *node != voter || responds(problem) || *problem == Hold::Paused)
         };
         match self
             .best_survivor()
@@ -445,11 +450,11 @@ impl Evidence<'_> {
             ) => [Some(format!("{node}: {reason}")), None],
             (Hold::Unreachable { silent_us, .. }, RunState::Unreachable { why: reason, .. }) => {
                 let leader = self.leader().zip(*silent_us);
-                let unheard = leader.map(|(leader, us)| {
+                let silent = leader.map(|(leader, us)| {
                     format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
                 });
                 let lost = is_lost_by_peers(member).then(|| format!("the other members have lost contact with {node}"));
-                [Some(format!("{node} at {}: {reason}", address(member))), unheard.or(lost)]
+                [Some(format!("{node} at {}: {reason}", address(member))), silent.or(lost)]
             }
             (Hold::Broken { from, to } | Hold::Blocked { from, to }, _) => [silence(*from, *to), None],
             (Hold::Isolated { leader }, _) => {

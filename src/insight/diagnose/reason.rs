@@ -348,7 +348,7 @@ pub enum Reason {
         /// The first index in the stale leader's log that will be overwritten.
         from: Option<Index>,
     },
-    /// More than one node calls itself leader.
+    /// More than one node claims to be leader.
     TwoLeaders {
         /// The leader of the newest term.
         leader: NodeId,
@@ -578,7 +578,7 @@ impl Reason {
         )
     }
 
-    /// Whether the condition is likely to end by itself, as an election in progress does.
+    /// Whether the condition is likely to resolve unaided, as an election in progress does.
     #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(
@@ -597,20 +597,20 @@ impl Reason {
     #[must_use]
     pub fn missing(&self) -> &[(NodeId, Hold)] {
         match self {
-            Self::Good { missing, .. }
-            | Self::TooFewRun { missing, .. }
-            | Self::Apart { missing, .. }
-            | Self::LeaderCutOff { missing, .. }
-            | Self::NotReplicated { missing, .. }
-            | Self::EarlierTerm { missing, .. }
-            | Self::Busy { missing, .. }
-            | Self::NewestAway { missing, .. }
-            | Self::NobodyCanWin { missing }
-            | Self::LeadersStepDown { missing, .. }
-            | Self::LeadersChange { missing, .. }
-            | Self::VotesLate { missing }
-            | Self::VotesWait { missing }
-            | Self::NodeBehind { missing } => missing,
+            Self::Good { missing: problems, .. }
+            | Self::TooFewRun { missing: problems, .. }
+            | Self::Apart { missing: problems, .. }
+            | Self::LeaderCutOff { missing: problems, .. }
+            | Self::NotReplicated { missing: problems, .. }
+            | Self::EarlierTerm { missing: problems, .. }
+            | Self::Busy { missing: problems, .. }
+            | Self::NewestAway { missing: problems, .. }
+            | Self::NobodyCanWin { missing: problems }
+            | Self::LeadersStepDown { missing: problems, .. }
+            | Self::LeadersChange { missing: problems, .. }
+            | Self::VotesLate { missing: problems }
+            | Self::VotesWait { missing: problems }
+            | Self::NodeBehind { missing: problems } => problems,
             Self::Interrupted { why: reason, .. } => reason.missing(),
             _ => &[],
         }

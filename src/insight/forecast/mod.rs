@@ -77,8 +77,8 @@ pub fn forecast(view: &ClusterView, operation: &Operation) -> Option<Forecast> {
         list.sort_unstable();
         list.dedup();
     }
-    if let ExpectedWrites::Wait { most_us, .. } = &mut writes {
-        *most_us = most_us.next_multiple_of(ROUNDING_US);
+    if let ExpectedWrites::Wait { most_us: max_us, .. } = &mut writes {
+        *max_us = max_us.next_multiple_of(ROUNDING_US);
     }
     Some(Forecast {
         is_estimate: view.session.hosting == Hosting::Attached,
@@ -359,8 +359,8 @@ fn at_risk(view: &ClusterView, projected: &ClusterView, leader: &NodeView, can_l
     let held = others.filter_map(|node| view.node(*node)?.last).map(|last| last.index).min().unwrap_or(Index::ZERO);
     let first = held.max(commit).next();
     let entries = (first <= last).then_some((first, last));
-    let takes_more = projected.node(leader.id).is_some_and(NodeView::is_running);
-    (entries.is_some() || takes_more).then_some(AtRisk { node: leader.id, entries, takes_more })
+    let accepts_writes = projected.node(leader.id).is_some_and(NodeView::is_running);
+    (entries.is_some() || accepts_writes).then_some(AtRisk { node: leader.id, entries, takes_more: accepts_writes })
 }
 
 impl Evidence<'_> {

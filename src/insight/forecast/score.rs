@@ -38,8 +38,8 @@ pub fn judge(forecast: &Forecast, observed: ObservedOutcome) -> Judgement {
     match forecast.writes {
         _ if !claims.is_empty() => Judgement::Wrong { seen: observed, claims },
         ExpectedWrites::Unsure => Judgement::Undecided(Undecided::Unsure),
-        ExpectedWrites::Wait { least_us, most_us } => {
-            Judgement::Right { seen: observed, in_time: Some((least_us..=most_us).contains(&observed.waited_us)) }
+        ExpectedWrites::Wait { least_us: min_us, most_us: max_us } => {
+            Judgement::Right { seen: observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
         }
         ExpectedWrites::GoOn | ExpectedWrites::Stop => Judgement::Right { seen: observed, in_time: None },
     }
@@ -170,11 +170,11 @@ impl PendingForecast {
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
         let shown_us = SETTLE_TIMEOUTS * evidence.max_election_timeout_us;
         let is_over = match self.forecast.writes {
-            ExpectedWrites::Wait { most_us, .. } => {
+            ExpectedWrites::Wait { most_us: max_us, .. } => {
                 // The view may be older than the commit event, so wait until both show the new
                 // leader.
                 let is_led = self.committed.is_some() && commits && leader != self.forecast.leader;
-                is_led || passed_us > 2 * most_us + shown_us
+                is_led || passed_us > 2 * max_us + shown_us
             }
             ExpectedWrites::GoOn | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed_us > shown_us,
         };

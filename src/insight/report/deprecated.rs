@@ -100,15 +100,15 @@ pub(super) struct AnswerNodeFields {
 
 impl AnswerNodeFields {
     pub(super) fn of(node: &NodeView) -> Self {
-        let reach = node.reach.as_ref();
+        let connection = node.reach.as_ref();
         Self {
             node: node.id.to_string(),
             life: run_state(&node.run_state),
             last_index: node.last.map(|last| Number(last.index.0)),
             last_term: node.last.map(|last| Number(last.term.0)),
             first: node.first_index.map(|first| Number(first.0)),
-            age_us: reach.and_then(|reach| reach.age_us).map(Number),
-            version: reach.map(|reach| safe(&reach.version)).filter(|version| !version.is_empty()),
+            age_us: connection.and_then(|connection| connection.age_us).map(Number),
+            version: connection.map(|connection| safe(&connection.version)).filter(|version| !version.is_empty()),
         }
     }
 }

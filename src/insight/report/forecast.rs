@@ -42,15 +42,16 @@ impl ForecastDocument {
     pub fn of(view: &ClusterView, forecast: &Forecast) -> Self {
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         let wait_us = match forecast.writes {
-            ExpectedWrites::Wait { least_us, most_us } => Some([least_us, most_us]),
+            ExpectedWrites::Wait { least_us: min_us, most_us: max_us } => Some([min_us, max_us]),
             ExpectedWrites::GoOn | ExpectedWrites::Stop | ExpectedWrites::Unsure => None,
         };
-        let at_risk = forecast.at_risk.as_ref().map(|AtRisk { node, entries, takes_more }| RiskDocument {
-            node: node.to_string(),
-            first: entries.map(|(first, _)| Number(first.0)),
-            last: entries.map(|(_, last)| Number(last.0)),
-            takes_more: *takes_more,
-        });
+        let at_risk =
+            forecast.at_risk.as_ref().map(|AtRisk { node, entries, takes_more: accepts_writes }| RiskDocument {
+                node: node.to_string(),
+                first: entries.map(|(first, _)| Number(first.0)),
+                last: entries.map(|(_, last)| Number(last.0)),
+                takes_more: *accepts_writes,
+            });
         Self {
             version: VERSION,
             operation: safe(&grammar::print(&forecast.operation)),

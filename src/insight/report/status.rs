@@ -404,7 +404,7 @@ impl AlarmStatus {
 impl NodeStatus {
     fn of(view: &ClusterView, node: &NodeView) -> Self {
         let text = |text: &String| (!text.is_empty()).then(|| safe(text));
-        let reach = node.reach.as_ref();
+        let connection = node.reach.as_ref();
         let vitals = &node.vitals;
         let source = |source: &SourceStatus| SourceReport {
             name: safe(&source.name),
@@ -415,17 +415,17 @@ impl NodeStatus {
             id: node.id.to_string(),
             name: node.id.to_string(),
             native_id: node.label.as_ref().map_or_else(|| node.id.to_string(), |label| safe(&label.native_id)),
-            address: reach.and_then(|reach| text(&reach.address)),
+            address: connection.and_then(|connection| text(&connection.address)),
             run_state: node.run_state.name(),
             reach: deprecated::run_state(&node.run_state),
             presence: insight::presence(view, node).name(),
             why: run_state_reason(&node.run_state),
-            failure: reach.and_then(|reach| reach.failure).map(ConnectFailure::name),
-            seen_us: reach.and_then(|reach| reach.age_us).map(Number),
-            round_trip_us: reach.and_then(|reach| reach.round_trip_us).map(Number),
-            program: reach.and_then(|reach| text(&reach.version)),
-            chaos: match reach {
-                Some(reach) => reach.chaos,
+            failure: connection.and_then(|connection| connection.failure).map(ConnectFailure::name),
+            seen_us: connection.and_then(|connection| connection.age_us).map(Number),
+            round_trip_us: connection.and_then(|connection| connection.round_trip_us).map(Number),
+            program: connection.and_then(|connection| text(&connection.version)),
+            chaos: match connection {
+                Some(connection) => connection.chaos,
                 None => (view.session.hosting == Hosting::InProcess).then_some(true),
             },
             role: node.role_name(),

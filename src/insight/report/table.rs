@@ -109,7 +109,7 @@ fn node_row(view: &ClusterView, node: &NodeView) -> [String; 9] {
         or_dash(node.applied),
         or_dash(view.lag(node)),
         or_dash(node.vitals.sync.p99_us.map(duration)),
-        or_dash(node.reach.as_ref().and_then(|reach| reach.age_us).map(duration)),
+        or_dash(node.reach.as_ref().and_then(|connection| connection.age_us).map(duration)),
     ]
 }
 
@@ -144,7 +144,8 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
         notes.push(format!("silent: no response to its leader for {}", age(for_us)));
     }
     if let Some(reason) = run_state_reason(&node.run_state) {
-        let address = node.reach.as_ref().map(|reach| safe(&reach.address)).filter(|address| !address.is_empty());
+        let address =
+            node.reach.as_ref().map(|connection| safe(&connection.address)).filter(|address| !address.is_empty());
         let at = address.map_or_else(String::new, |address| format!(" at {address}"));
         notes.push(format!("{}{at}: {reason}", node.run_state.name()));
     }
@@ -156,7 +157,7 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     if let Some((received, all)) = node.status().and_then(|status| status.receiving) {
         notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(received), size(all), percent(received, all)));
     }
-    if let Some(age_us) = node.reach.as_ref().and_then(|reach| reach.age_us).filter(|_| node.is_stale()) {
+    if let Some(age_us) = node.reach.as_ref().and_then(|connection| connection.age_us).filter(|_| node.is_stale()) {
         notes.push(format!("last report {} ago: its numbers may be out of date", age(age_us)));
     }
     notes.into_iter().map(|text| format!("{}: {text}", node.id)).collect()
@@ -186,7 +187,7 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
         return None;
     }
     let list_nodes = |wanted: Option<bool>, text: &str| {
-        let is = |node: &&NodeView| node.reach.as_ref().and_then(|reach| reach.chaos) == wanted;
+        let is = |node: &&NodeView| node.reach.as_ref().and_then(|connection| connection.chaos) == wanted;
         let nodes: Vec<_> = view.nodes.iter().filter(is).map(|node| node.id.to_string()).collect();
         (!nodes.is_empty()).then(|| format!("{text} {}", nodes.join(" ")))
     };

@@ -18,7 +18,7 @@ fn probed() -> ClusterView {
 }
 
 fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
-    let Ok(Operation::Why(topic)) = parse(&format!("why {topic_text}")) else { panic!("{topic_text} is no topic") };
+    let Ok(Operation::Why(topic)) = parse(&format!("why {topic_text}")) else { panic!("{topic_text} is not a topic") };
     answer(view, topic).sentence()
 }
 

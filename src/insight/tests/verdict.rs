@@ -129,8 +129,8 @@ fn any_view(seed: u64) -> ClusterView {
     view.stopped = rng.chance(1, 20);
     for node in &mut view.nodes {
         let age_us = [50_000, 900_000, 1_100_000, 30_000_000][rng.below(4) as usize];
-        if let Some(reach) = &mut node.reach {
-            reach.age_us = Some(age_us);
+        if let Some(connection) = &mut node.reach {
+            connection.age_us = Some(age_us);
         }
         if rng.chance(1, 4) {
             node.run_state = match rng.below(5) {
@@ -166,7 +166,7 @@ proptest! {
         prop_assert!(!sentence(&view).contains('\n'));
         prop_assert!(up(&view).is_none_or(|up| spare(&view) <= up && up <= view.nodes.len()));
         if verdict.is_good() {
-            let reports = |node: &NodeView| node.reach.as_ref().and_then(|reach| reach.age_us).unwrap_or(0) < 1_000_000;
+            let reports = |node: &NodeView| node.reach.as_ref().and_then(|connection| connection.age_us).unwrap_or(0) < 1_000_000;
             prop_assert!(!view.stopped && view.nodes.iter().any(reports));
             let runs = |voter| view.node(voter).is_some_and(|node| !matches!(node.run_state, RunState::Crashed { .. } | RunState::Paused | RunState::Halted { .. }));
             prop_assert!(view.members.is_majority(runs));

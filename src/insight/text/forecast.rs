@@ -10,11 +10,11 @@ use crate::model::{
 use crate::raft::format_node_ids;
 use crate::util::units::duration;
 
-fn interval(least_us: u64, most_us: u64) -> String {
-    if least_us == 0 {
-        format!("for up to {}", duration(most_us))
+fn interval(min_us: u64, max_us: u64) -> String {
+    if min_us == 0 {
+        format!("for up to {}", duration(max_us))
     } else {
-        format!("for {} to {}", duration(least_us), duration(most_us))
+        format!("for {} to {}", duration(min_us), duration(max_us))
     }
 }
 
@@ -36,13 +36,13 @@ pub fn forecast_without_times(forecast: &Forecast) -> String {
 #[must_use]
 pub fn forecast_in_short(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
-    let ExpectedWrites::Wait { least_us, most_us } = forecast.writes else { return outcome };
-    format!("{outcome}, writes pause {}", interval(least_us, most_us))
+    let ExpectedWrites::Wait { least_us: min_us, most_us: max_us } = forecast.writes else { return outcome };
+    format!("{outcome}, writes pause {}", interval(min_us, max_us))
 }
 
 /// Describes the entries that may be overwritten.
 fn risk(at_risk: &AtRisk) -> String {
-    let AtRisk { node, entries, takes_more } = at_risk;
+    let AtRisk { node, entries, takes_more: accepts_writes } = at_risk;
     let more = format!("writes that {node} accepts before it steps down can be lost");
     match entries {
         None => more,
@@ -53,7 +53,7 @@ fn risk(at_risk: &AtRisk) -> String {
                 format!("entries {first} to {last} of {node}")
             };
             let which = format!("{which} can be overwritten");
-            if *takes_more { format!("{which}, and {more}") } else { which }
+            if *accepts_writes { format!("{which}, and {more}") } else { which }
         }
     }
 }
@@ -106,8 +106,8 @@ pub fn outcome_in_words(past: &PastForecast) -> String {
         None => format!("expected: {}", forecast_in_short(forecast)),
         Some(Judgement::Right { seen: observed, in_time }) => {
             let late = match (in_time, forecast.writes) {
-                (Some(false), ExpectedWrites::Wait { least_us, most_us }) => {
-                    format!(", expected {}", interval(least_us, most_us))
+                (Some(false), ExpectedWrites::Wait { least_us: min_us, most_us: max_us }) => {
+                    format!(", expected {}", interval(min_us, max_us))
                 }
                 _ => String::new(),
             };
@@ -145,8 +145,8 @@ pub fn judged(past: &PastForecast) -> String {
 /// Formats the forecast accuracy statistics.
 #[must_use]
 pub fn score_words(score: &Score) -> String {
-    let Score { right, wrong: problems, undecided, waits, in_time } = score;
+    let Score { right: correct, wrong, undecided: inconclusive, waits, in_time } = score;
     let pauses =
         if *waits == 0 { String::new() } else { format!("; {in_time} of {waits} pauses in the expected range") };
-    format!("{right} right, {problems} wrong, {undecided} inconclusive{pauses}")
+    format!("{correct} right, {wrong} wrong, {inconclusive} inconclusive{pauses}")
 }

@@ -171,25 +171,25 @@ fn is_alike(one: &Hold, other: &Hold) -> bool {
 }
 
 /// Describes the problems of several nodes, grouping the nodes that have the same problem.
-pub(crate) fn describe_problems(missing: &[(NodeId, Hold)]) -> String {
+pub(crate) fn describe_problems(problems: &[(NodeId, Hold)]) -> String {
     let mut kinds: Vec<&Hold> = Vec::new();
-    for (_, problem) in missing {
+    for (_, problem) in problems {
         if !kinds.iter().any(|kind| is_alike(kind, problem)) {
             kinds.push(problem);
         }
     }
-    let with_kind = |kind: &Hold| missing.iter().filter(|(_, problem)| is_alike(kind, problem)).collect::<Vec<_>>();
+    let with_kind = |kind: &Hold| problems.iter().filter(|(_, problem)| is_alike(kind, problem)).collect::<Vec<_>>();
     kinds.into_iter().map(|kind| describe_group(&with_kind(kind))).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats node problems as a suffix that starts with a colon, or as an empty string.
-fn problem_suffix(missing: &[(NodeId, Hold)]) -> String {
-    if missing.is_empty() { String::new() } else { format!(": {}", describe_problems(missing)) }
+fn problem_suffix(problems: &[(NodeId, Hold)]) -> String {
+    if problems.is_empty() { String::new() } else { format!(": {}", describe_problems(problems)) }
 }
 
 /// Returns the suffix that names one voter set of a joint configuration.
-const fn voter_set_suffix(half: Half) -> &'static str {
-    match half {
+const fn voter_set_suffix(voter_set: Half) -> &'static str {
+    match voter_set {
         Half::Whole => "",
         Half::Old => " of the old voters",
         Half::New => " of the new voters",
@@ -236,30 +236,33 @@ impl Reason {
             Self::Refuses { .. } => "an alarm blocks writes".into(),
             Self::NotMeasured => "too little data from the members".into(),
             Self::Alone { .. } => "no leader and no majority".into(),
-            Self::TooFewRun { half: Half::Whole, run, of: total, needed, missing }
-                if missing.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. } | Hold::Lost)) =>
+            Self::TooFewRun { half: Half::Whole, run: running, of: total, needed, missing: problems }
+                if problems.iter().any(|(_, problem)| matches!(problem, Hold::Unreachable { .. } | Hold::Lost)) =>
             {
-                format!("{run} of {total} voters {} reachable, {needed} needed", if *run == 1 { "is" } else { "are" })
+                format!(
+                    "{running} of {total} voters {} reachable, {needed} needed",
+                    if *running == 1 { "is" } else { "are" }
+                )
             }
-            Self::TooFewRun { run, of: total, needed, missing, .. }
-                if missing.iter().any(|(_, problem)| matches!(problem, Hold::Sealed | Hold::Reported(_))) =>
+            Self::TooFewRun { run: running, of: total, needed, missing: problems, .. }
+                if problems.iter().any(|(_, problem)| matches!(problem, Hold::Sealed | Hold::Reported(_))) =>
             {
-                format!("{run} of {total} voters can vote, {needed} needed")
+                format!("{running} of {total} voters can vote, {needed} needed")
             }
-            Self::TooFewRun { half, run, of: total, needed, .. } => {
-                let who = match half {
+            Self::TooFewRun { half: voter_set, run: running, of: total, needed, .. } => {
+                let who = match voter_set {
                     Half::Whole => "nodes",
                     Half::Old => "old voters",
                     Half::New => "new voters",
                 };
-                format!("{run} of {total} {who} running, {needed} needed")
+                format!("{running} of {total} {who} running, {needed} needed")
             }
             Self::Apart { needed, .. } => format!("no {needed} nodes are connected"),
             Self::LeaderCutOff { leader, reaches, needed, .. } => {
                 format!("{leader} leads but reaches {reaches} of {needed} needed")
             }
-            Self::NotReplicated { missing, .. }
-                if !missing.is_empty() && missing.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. })) =>
+            Self::NotReplicated { missing: problems, .. }
+                if !problems.is_empty() && problems.iter().all(|(_, problem)| matches!(problem, Hold::Disk { .. })) =>
             {
                 format!("writes wait for the disks of {}", nodes())
             }
@@ -293,36 +296,42 @@ impl Reason {
             }
             Self::VotesRefused { candidate, by, .. } => {
                 let by: Vec<_> =
-                    by.iter().map(|(node, reason)| format!("{node} ({})", describe_vote_refusal(*reason))).collect();
+                    by.iter().map(|(node, cause)| format!("{node} ({})", describe_vote_refusal(*cause))).collect();
                 write!(f, "no leader, {candidate} was refused by {}", by.join(", "))
             }
             Self::SplitVotes { elections } => {
                 write!(f, "no leader, votes were split {elections} times in a row; nodes wait longer each time")
             }
-            Self::VotesLate { missing } => {
-                write!(f, "no leader, votes are late or lost: {}", describe_problems(missing))
+            Self::VotesLate { missing: problems } => {
+                write!(f, "no leader, votes are late or lost: {}", describe_problems(problems))
             }
-            Self::NewestAway { newest, last, lack, missing } => {
-                let lacks = if lack.len() == 1 { "lacks" } else { "lack" };
-                let lack = format_node_ids(lack);
+            Self::NewestAway { newest, last, lack: lagging, missing: problems } => {
+                let lacks = if lagging.len() == 1 { "lacks" } else { "lack" };
+                let lagging = format_node_ids(lagging);
                 write!(
                     f,
-                    "no leader, {lack} {lacks} entry {last} of {newest}, which cannot lead{}",
-                    problem_suffix(missing)
+                    "no leader, {lagging} {lacks} entry {last} of {newest}, which cannot lead{}",
+                    problem_suffix(problems)
                 )
             }
-            Self::NobodyCanWin { missing } => {
-                write!(f, "no leader, no node can get a majority: {}", describe_problems(missing))
+            Self::NobodyCanWin { missing: problems } => {
+                write!(f, "no leader, no node can get a majority: {}", describe_problems(problems))
             }
-            Self::LeadersStepDown { leader, term, why: reason, times, missing } => {
-                let reason = stepped_down(*reason);
-                write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {reason}")?;
-                if missing.is_empty() { Ok(()) } else { write!(f, "; {}", describe_problems(missing)) }
+            Self::LeadersStepDown { leader, term, why: cause, times, missing: problems } => {
+                let cause = stepped_down(*cause);
+                write!(f, "{times} leaders in a row stepped down, the last {leader} in term {term}: {cause}")?;
+                if problems.is_empty() { Ok(()) } else { write!(f, "; {}", describe_problems(problems)) }
             }
-            Self::VotesWait { missing } => write!(f, "no leader, votes are delayed: {}", describe_problems(missing)),
+            Self::VotesWait { missing: problems } => {
+                write!(f, "no leader, votes are delayed: {}", describe_problems(problems))
+            }
             Self::NoLeaderUnexplained => f.write_str("no leader although all voters respond; the cause is unknown"),
-            Self::NoLeader { unheard } if unheard.is_empty() => f.write_str("no leader, an election is due"),
-            Self::NoLeader { unheard } => write!(f, "no leader, and no data from {}", format_node_ids(unheard)),
+            Self::NoLeader { unheard: not_reporting } if not_reporting.is_empty() => {
+                f.write_str("no leader, an election is due")
+            }
+            Self::NoLeader { unheard: not_reporting } => {
+                write!(f, "no leader, and no data from {}", format_node_ids(not_reporting))
+            }
             _ => self.fmt_entry(f),
         }
     }
@@ -332,20 +341,20 @@ impl Reason {
         match self {
             Self::Committed { index } => write!(f, "entry {index} is committed"),
             Self::NotWritten { index, last } => write!(f, "there is no entry {index} yet, the last is {last}"),
-            Self::NotReplicated { half, index, have, needed, missing } => {
+            Self::NotReplicated { half: voter_set, index, have, needed, missing: problems } => {
                 write!(
                     f,
                     "entry {index} is on {have} of {needed} disks needed{}{}",
-                    voter_set_suffix(*half),
-                    problem_suffix(missing)
+                    voter_set_suffix(*voter_set),
+                    problem_suffix(problems)
                 )
             }
-            Self::EarlierTerm { index, term, own: term_start, have, needed, missing } => {
+            Self::EarlierTerm { index, term, own: term_start, have, needed, missing: problems } => {
                 write!(
                     f,
                     "entry {index} of term {term} commits only with entry {term_start}, the first of this term (§5.4.2), "
                 )?;
-                write!(f, "which is on {have} of {needed} disks needed{}", problem_suffix(missing))
+                write!(f, "which is on {have} of {needed} disks needed{}", problem_suffix(problems))
             }
             Self::Committing { index } => write!(f, "entry {index} is on enough disks and about to be committed"),
             Self::Replaced { index, node, by, term, is_gone } => {
@@ -381,12 +390,12 @@ impl Reason {
             }
             Self::ReadsFlow { waiting: 0 } => f.write_str("reads succeed"),
             Self::ReadsFlow { waiting } => write!(f, "reads succeed, {waiting} in progress"),
-            Self::Busy { leader, bytes, missing } => {
+            Self::Busy { leader, bytes, missing: problems } => {
                 write!(
                     f,
                     "{leader} refuses commands while {} wait to be committed or applied{}",
                     size(*bytes),
-                    problem_suffix(missing)
+                    problem_suffix(problems)
                 )
             }
             Self::HandsOver { leader, to } => write!(f, "commands wait while {leader} transfers leadership to {to}"),
@@ -394,10 +403,10 @@ impl Reason {
                 write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
             Self::NothingRefused => f.write_str("commands are accepted"),
-            Self::LeadersChange { times, within_us, why: reason, missing } => {
+            Self::LeadersChange { times, within_us, why: reason, missing: problems } => {
                 write!(f, "leadership moved {times} times in {}", age(*within_us))?;
                 reason.map_or(Ok(()), |reason| write!(f, ", mostly because {}", stepped_down(reason)))?;
-                f.write_str(&problem_suffix(missing))
+                f.write_str(&problem_suffix(problems))
             }
             Self::LeaderStays { leader, for_us, at_least, counted: changes } => {
                 write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*for_us))?;
@@ -451,8 +460,10 @@ fn describe_election(candidate: NodeId, pre_vote: bool, votes: usize, needed: us
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Good { verdict, missing } if missing.is_empty() => write!(f, "writes {verdict}"),
-            Self::Good { verdict, missing } => write!(f, "writes {verdict}, but {}", describe_problems(missing)),
+            Self::Good { verdict, missing: problems } if problems.is_empty() => write!(f, "writes {verdict}"),
+            Self::Good { verdict, missing: problems } => {
+                write!(f, "writes {verdict}, but {}", describe_problems(problems))
+            }
             Self::EndpointsDisagree { verdict } => {
                 write!(f, "writes {verdict}, but the endpoints may belong to different clusters")
             }
@@ -460,14 +471,14 @@ impl fmt::Display for Reason {
             Self::NoSuchNode { node } => write!(f, "there is no {node} in this cluster"),
             Self::ClockStopped => f.write_str("the cluster's clock is stopped"),
             Self::ViewLost { why: None } => f.write_str("no node reports to this console; the cluster may be working"),
-            Self::ViewLost { why: Some(reason) } => {
-                write!(f, "no node reports to this console ({reason}); the cluster may be working")
+            Self::ViewLost { why: Some(cause) } => {
+                write!(f, "no node reports to this console ({cause}); the cluster may be working")
             }
-            Self::OnlyHere { node, why: reason } => {
+            Self::OnlyHere { node, why: cause } => {
                 write!(f, "{node} is connected to the other nodes, but does not respond to this console")?;
-                reason.as_ref().map_or(Ok(()), |reason| write!(f, " ({reason})"))
+                cause.as_ref().map_or(Ok(()), |cause| write!(f, " ({cause})"))
             }
-            Self::TooFewRun { missing, .. } => write!(f, "{}{}", self.brief(), problem_suffix(missing)),
+            Self::TooFewRun { missing: problems, .. } => write!(f, "{}{}", self.brief(), problem_suffix(problems)),
             Self::NotMeasured => {
                 f.write_str("no entry is being committed, and the members do not report whether any is waiting")
             }
@@ -482,17 +493,17 @@ impl fmt::Display for Reason {
                     format_node_ids(nodes)
                 )
             }
-            Self::Apart { needed, faults, groups, missing } => {
+            Self::Apart { needed, faults, groups, missing: problems } => {
                 let sides = groups.iter().map(format_node_ids).collect::<Vec<_>>().join(" | ");
                 let sides = if sides.is_empty() { sides } else { format!("the network is split into {sides}") };
-                let parts = [faults.join("; "), sides, describe_problems(missing)];
+                let parts = [faults.join("; "), sides, describe_problems(problems)];
                 let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
                 let colon = if parts.is_empty() { "" } else { ": " };
                 write!(f, "no {needed} nodes are connected{colon}{}", parts.join(", "))
             }
-            Self::LeaderCutOff { leader, half, reaches, needed, missing, .. } => {
-                let of = voter_set_suffix(*half);
-                write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", problem_suffix(missing))
+            Self::LeaderCutOff { leader, half: voter_set, reaches, needed, missing: problems, .. } => {
+                let of = voter_set_suffix(*voter_set);
+                write!(f, "{leader} leads but reaches {reaches} of {needed} needed{of}{}", problem_suffix(problems))
             }
             _ => self.fmt_leaderless(f),
         }

@@ -253,7 +253,7 @@ fn help_lists_every_verb() {
         assert!(help().any(|(usage, _)| usage.split(' ').next() == Some(name)), "{name} has no help");
     }
     for (usage, meaning) in help() {
-        assert!(list.split(", ").any(|name| usage.split(' ').next() == Some(name)), "{usage} is no command");
+        assert!(list.split(", ").any(|name| usage.split(' ').next() == Some(name)), "{usage} is not a command");
         assert!(meaning.len() < 110 && !meaning.contains('{'), "{usage}: {meaning}");
     }
 }

@@ -115,11 +115,15 @@ pub fn follower(number: u64) -> NodeView {
 pub fn change(node: &mut NodeView, change: impl FnOnce(&mut OwnReport)) {
     let mut report = *node.own.take().expect("the node should have a native report");
     change(&mut report);
-    let reach = node.reach.take();
-    let surroundings = node.surroundings.clone();
+    let connection = node.reach.take();
+    let environment = node.surroundings.clone();
     let reported_us = node.reported_us;
-    *node =
-        NodeView { reach, surroundings, reported_us, ..NodeView::new(node.id, node.run_state.clone(), Some(report)) };
+    *node = NodeView {
+        reach: connection,
+        surroundings: environment,
+        reported_us,
+        ..NodeView::new(node.id, node.run_state.clone(), Some(report))
+    };
 }
 
 fn peer(number: u64, last: u64) -> PeerStatus {
