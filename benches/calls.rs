@@ -8,9 +8,9 @@
 #[path = "../tests/it/support"]
 #[allow(unused, reason = "the bench needs only some of the helpers")]
 mod support {
+    pub mod capture;
     pub mod nodes;
     pub mod program;
-    pub mod quiet;
     pub mod wait;
 }
 

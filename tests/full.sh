@@ -17,7 +17,7 @@ excluded=(
   --skip engines::hooks::shipped_drills
   --skip engines::read_only_servers
   --skip processes::incidents
-  --skip processes::injectors::nor_is_it_on_processes
+  --skip processes::injectors::disabled_injector_makes_process_drill_inconclusive
   --skip processes::monitoring::prometheus_raises
   # Other tests start these in a child process.
   --skip the_chosen_bug

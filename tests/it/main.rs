@@ -1,5 +1,5 @@
-//! All tests in one binary. A folder says how pure its tests are, a file which room and aspect, a test the fact.
-#![allow(missing_docs, unreachable_pub, clippy::missing_docs_in_private_items, reason = "tests are read, not linked")]
+//! The integration tests, built as one binary. Unit tests are in `src/`, beside their modules.
+#![allow(missing_docs, unreachable_pub, clippy::missing_docs_in_private_items, reason = "tests have no public API")]
 #![allow(clippy::print_stdout, reason = "the harness shows what a test prints if it fails, or with --nocapture")]
 
 mod compat;

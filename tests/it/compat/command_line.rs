@@ -1,4 +1,5 @@
-//! Subcommands, flags, environment variables, operations, exit codes, metrics and routes stay as earlier releases had them.
+//! Tests that the subcommands, flags, environment variables, operations, exit codes, metrics and
+//! HTTP routes of earlier releases still exist.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -47,7 +48,8 @@ fn subcommands_and_flags_are_only_added() {
 
 #[test]
 fn operations_are_only_added() {
-    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
+    let release = Release::examined();
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
     let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
     let verb = |line: &str| Some(line.strip_prefix("= ")?.split(' ').next()?.to_owned());
     release.compare("operations.txt", &String::from_utf8_lossy(&help).lines().filter_map(verb).collect());
@@ -107,23 +109,25 @@ fn commands_keep_their_exit_codes() {
         "sim --history missing/history",
         "ctl crash leader --endpoints lab:3",
     ];
-    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
-    std::fs::write(directory.path().join("garbage"), "neither TOML nor a recording").expect("a file");
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let taken = listener.local_addr().expect("it is bound").to_string();
+    let release = Release::examined();
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    std::fs::write(directory.path().join("garbage"), "neither TOML nor a recording")
+        .expect("the file should be writable");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("the address should be free");
+    let taken = listener.local_addr().expect("the socket should be bound").to_string();
     // A bound socket that does not listen refuses connections, and no other test can take its port.
-    let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
-    silent.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
-    let nobody = silent.local_addr().expect("it is bound").to_string();
+    let silent = tokio::net::TcpSocket::new_v4().expect("the socket should be created");
+    silent.bind(([127, 0, 0, 1], 0).into()).expect("the address should be free");
+    let refusing = silent.local_addr().expect("the socket should be bound").to_string();
     let line = |command: &&str| {
-        let written = command.replace("TAKEN", &taken).replace("NOBODY", &nobody);
-        let output = run(&release.program, directory.path(), &written.split(' ').collect::<Vec<_>>(), "");
-        format!("{} raft-tui {command}", output.status.code().expect("it exits"))
+        let expanded = command.replace("TAKEN", &taken).replace("NOBODY", &refusing);
+        let output = run(&release.program, directory.path(), &expanded.split(' ').collect::<Vec<_>>(), "");
+        format!("{} raft-tui {command}", output.status.code().expect("the process should have an exit code"))
     };
     release.compare("exit_codes.txt", &COMMANDS.iter().map(line).collect());
 }
 
-/// The body of a successful response.
+/// Sends a GET request, and returns the response if its status is 200.
 fn get(address: &str, route: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).ok()?;
     write!(stream, "GET {route} HTTP/1.0\r\nAuthorization: Bearer {}\r\n\r\n", "c4".repeat(32)).ok()?;

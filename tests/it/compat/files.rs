@@ -1,4 +1,5 @@
-//! Backups, recordings, settings, themes, drills and scenes of earlier releases still open, and mean the same.
+//! Tests that backups, recordings, settings, themes, drills and scenes from earlier releases still
+//! load and keep their meaning.
 
 use std::fs;
 use std::path::Path;
@@ -11,11 +12,11 @@ use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::terminal::Terminal;
 
 fn path(name: &str) -> String {
-    fixture(name).to_str().expect("a UTF-8 path").to_owned()
+    fixture(name).to_str().expect("the path should be UTF-8").to_owned()
 }
 
 /// Runs the program, expects success and no warning, and returns its output.
-fn succeeds(directory: &Path, arguments: &[&str]) -> String {
+fn run_ok(directory: &Path, arguments: &[&str]) -> String {
     let output = run(Path::new(PROGRAM), directory, arguments, "");
     let [out, errors] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     assert!(output.status.success() && !errors.contains("unknown"), "{arguments:?}: {out}{errors}");
@@ -23,15 +24,15 @@ fn succeeds(directory: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn a_backup_of_each_release_is_restored() {
+fn backups_from_old_releases_restore() {
     for release in RELEASES {
         println!("release {release}");
         let mut nodes = Nodes::prepare(1, &[]);
         let backup = path(&format!("{release}/backup"));
-        let label = succeeds(&nodes.path(""), &["snapshot", "inspect", &backup, "-o", "json"]);
-        let label: Value = serde_json::from_str(&label).expect("it is JSON");
+        let label = run_ok(&nodes.path(""), &["snapshot", "inspect", &backup, "-o", "json"]);
+        let label: Value = serde_json::from_str(&label).expect("the JSON should parse");
         assert_eq!((&label["summary"], &label["cluster"]["name"]), (&"31 keys".into(), &"proof".into()));
-        succeeds(&nodes.path(""), &["snapshot", "restore", &backup, "--data-dir", "n1"]);
+        run_ok(&nodes.path(""), &["snapshot", "restore", &backup, "--data-dir", "n1"]);
         nodes.start_all();
         let mut console = nodes.console();
         assert_eq!(
@@ -41,14 +42,18 @@ fn a_backup_of_each_release_is_restored() {
     }
 }
 
-/// Asserts that `new` has every number and boolean of `old`, and its strings except sentences for people.
+/// Asserts that `new` contains every value of `old`. Strings with spaces are messages, so their
+/// wording may differ.
 fn assert_contains(path: &str, old: &Value, new: &Value) {
     match old {
         Value::Object(fields) => {
             fields.iter().for_each(|(name, field)| assert_contains(&format!("{path}.{name}"), field, &new[name]));
         }
         Value::Array(items) => {
-            items.iter().enumerate().for_each(|(at, item)| assert_contains(&format!("{path}[{at}]"), item, &new[at]));
+            items
+                .iter()
+                .enumerate()
+                .for_each(|(index, item)| assert_contains(&format!("{path}[{index}]"), item, &new[index]));
         }
         Value::String(text) if text.contains(' ') => assert!(new.is_string(), "{path}"),
         _ => assert_eq!(old, new, "{path}"),
@@ -56,37 +61,40 @@ fn assert_contains(path: &str, old: &Value, new: &Value) {
 }
 
 #[test]
-fn a_recording_of_each_release_shows_what_that_release_showed() {
+fn recordings_from_old_releases_replay_with_same_status() {
     for release in RELEASES {
         println!("release {release}");
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
         let recording = path(&format!("{release}/recording.rtd"));
-        let then = fs::read_to_string(fixture(&format!("{release}/recording-at-8s.json"))).expect("the fixture exists");
-        let now = succeeds(directory.path(), &["replay", &recording, "--at", "8s", "-o", "json"]);
-        let [then, now] = [then, now].map(|text| serde_json::from_str(&text).expect("it is JSON"));
-        assert_contains("status", &then, &now);
-        let read = raft_tui::recording::Recording::open(Path::new(&recording)).expect("it opens");
+        let expected =
+            fs::read_to_string(fixture(&format!("{release}/recording-at-8s.json"))).expect("the fixture should exist");
+        let actual = run_ok(directory.path(), &["replay", &recording, "--at", "8s", "-o", "json"]);
+        let [expected, actual] =
+            [expected, actual].map(|text| serde_json::from_str(&text).expect("the JSON should parse"));
+        assert_contains("status", &expected, &actual);
+        let read = raft_tui::recording::Recording::open(Path::new(&recording)).expect("the stored data should open");
         assert_eq!(read.damaged_bytes, 0);
         assert!(read.recording.blocks.iter().all(|block| block.records().is_ok()), "a block cannot be decoded");
-        assert!(succeeds(directory.path(), &["replay", &recording, "--plain"]).contains("n3 leads term 2"));
+        assert!(run_ok(directory.path(), &["replay", &recording, "--plain"]).contains("n3 leads term 2"));
     }
 }
 
 #[test]
-fn settings_of_each_release_take_effect() {
+fn settings_from_old_releases_take_effect() {
     for release in RELEASES {
         println!("release {release}");
-        let home = tempfile::tempdir().expect("a directory");
-        fs::create_dir(home.path().join("raft-tui")).expect("a directory");
+        let home = tempfile::tempdir().expect("the temp dir should be created");
+        fs::create_dir(home.path().join("raft-tui")).expect("the directory should be created");
         for file in ["config.toml", "contexts.toml"] {
-            fs::copy(fixture(release).join(file), home.path().join("raft-tui").join(file)).expect("the fixture exists");
+            fs::copy(fixture(release).join(file), home.path().join("raft-tui").join(file))
+                .expect("the fixture should exist");
         }
-        succeeds(home.path(), &["config", "check"]);
-        let context = succeeds(home.path(), &["context", "show"]);
+        run_ok(home.path(), &["config", "check"]);
+        let context = run_ok(home.path(), &["context", "show"]);
         for value in ["prod", "10.0.0.2:7101", "/etc/raft-tui/token", "/etc/raft-tui/ca.pem", "production"] {
             assert!(context.contains(value), "{value}: {context}");
         }
-        let settings = [("XDG_CONFIG_HOME", home.path().to_str().expect("a UTF-8 path"))];
+        let settings = [("XDG_CONFIG_HOME", home.path().to_str().expect("the path should be UTF-8"))];
         let terminal = Terminal::start_in(120, 40, &["--memory"], &settings);
         terminal.until("three nodes at pace 1/10, with the chosen columns", |screen| {
             let has_columns =
@@ -100,10 +108,10 @@ fn settings_of_each_release_take_effect() {
 }
 
 #[test]
-fn node_settings_of_each_release_are_all_read() {
+fn node_settings_from_old_releases_are_all_parsed() {
     for release in RELEASES {
         println!("release {release}");
-        let text = fs::read_to_string(fixture(&format!("{release}/node.toml"))).expect("the fixture exists");
+        let text = fs::read_to_string(fixture(&format!("{release}/node.toml"))).expect("the fixture should exist");
         let keys = text
             .lines()
             .filter(|line| line.starts_with(|first: char| first.is_ascii_lowercase()))
@@ -111,17 +119,17 @@ fn node_settings_of_each_release_are_all_read() {
             .count();
         let settings =
             format!("{:?}", NodeFile::parse(Path::new("node.toml"), text).expect("the file should parse").values);
-        // One more for the table `[peers]`.
+        // Add one for the `[peers]` table, which is not counted in `keys`.
         assert_eq!(settings.matches(": Some(").count() + settings.matches(": true").count(), keys + 1, "{settings}");
     }
 }
 
 #[test]
-fn themes_of_earlier_releases_have_no_unknown_slots() {
+fn themes_from_old_releases_load_without_warnings() {
     use raft_tui::tui::theme::file::ThemeFile;
     let parse = |name: &str| {
-        let theme = ThemeFile::parse(name, &fs::read_to_string(fixture(name)).expect("the fixture exists"));
-        let theme = theme.expect("it is valid");
+        let theme = ThemeFile::parse(name, &fs::read_to_string(fixture(name)).expect("the fixture should exist"));
+        let theme = theme.expect("the theme should parse");
         assert_eq!(theme.warnings, [""; 0], "{name}");
         theme
     };
@@ -130,32 +138,35 @@ fn themes_of_earlier_releases_have_no_unknown_slots() {
         assert!(theme.slot("node.down").is_some() && theme.slot("hosting.attached").is_some(), "{name}");
     }
     assert!(!parse("8ee281b/themes/nord.toml").palette.is_empty());
-    let directory = tempfile::tempdir().expect("a directory");
-    succeeds(directory.path(), &["theme", "preview", &path("8ee281b/themes/nord.toml")]);
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    run_ok(directory.path(), &["theme", "preview", &path("8ee281b/themes/nord.toml")]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn drills_of_each_release_hold() {
+fn drills_from_old_releases_pass() {
     for release in RELEASES {
         println!("release {release}");
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
         for name in ["kill-leader", "rolling-restart", "flipped-byte", "replace-member"] {
             let file = path(&format!("{release}/drills/{name}.toml"));
-            let report =
-                succeeds(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
-            assert_eq!(serde_json::from_str::<Value>(&report).expect("it is JSON")["verdict"], "held", "{name}");
+            let report = run_ok(directory.path(), &["drill", "run", &file, "--simulated", "--seed", "1", "-o", "json"]);
+            assert_eq!(
+                serde_json::from_str::<Value>(&report).expect("the JSON should parse")["verdict"],
+                "held",
+                "{name}"
+            );
         }
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn scenes_of_each_release_play_to_their_end() {
+fn scenes_from_old_releases_play_to_completion() {
     for release in RELEASES {
         println!("release {release}");
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
         let [elect, figure_8] = ["elect", "figure-8"].map(|name| path(&format!("{release}/scenes/{name}.toml")));
-        succeeds(directory.path(), &["scene", "check", "--seeds", "1", &elect, &figure_8]);
+        run_ok(directory.path(), &["scene", "check", "--seeds", "1", &elect, &figure_8]);
     }
 }

@@ -1,20 +1,21 @@
-//! The lists in `tests/frozen`: one line for each thing that programs may rely on. Lines are added, and never removed.
+//! Compares the program's stable interfaces with the lists in `tests/frozen`. Each line names one
+//! flag, field or similar item, and must never be removed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::support::nodes::PROGRAM;
 
-/// The release that is examined.
+/// The release under test.
 pub struct Release {
     pub checkout: PathBuf,
     pub program: PathBuf,
-    /// It is an earlier release, whose lines are added to the lists.
+    /// Whether this is an earlier release. If so, the frozen lists are extended instead of checked.
     pub is_earlier: bool,
 }
 
 impl Release {
-    /// This build; with `FREEZE=DIR`, the debug build in the checkout `DIR`.
+    /// Returns the current build, or with `FREEZE=DIR` the debug build in that checkout.
     pub fn examined() -> Self {
         match std::env::var_os("FREEZE").map(PathBuf::from) {
             Some(checkout) => Self { program: checkout.join("target/debug/raft-tui"), checkout, is_earlier: true },
@@ -26,7 +27,8 @@ impl Release {
         Self { checkout: env!("CARGO_MANIFEST_DIR").into(), program: PROGRAM.into(), is_earlier: false }
     }
 
-    /// Asserts that `found` has exactly the lines of the list `name`. With `BLESS=1`, new lines are added to the list first.
+    /// Asserts that `found` has exactly the lines of the list `name`. With `BLESS=1`, new lines are
+    /// added to the list first.
     pub fn compare(&self, name: &str, found: &BTreeSet<String>) {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/frozen").join(name);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -34,7 +36,7 @@ impl Release {
         if self.is_earlier || std::env::var_os("BLESS").is_some() {
             frozen.extend(found.iter().cloned());
             let text: String = frozen.iter().flat_map(|line| [line, "\n"]).collect();
-            std::fs::write(&path, text).expect("the list is written");
+            std::fs::write(&path, text).expect("the file should be writable");
         }
         if self.is_earlier {
             return;

@@ -1,7 +1,7 @@
 //! Every JSON field that a release has printed is still printed, with the same type.
 //!
-//! The fields come from the golden files, which other tests keep equal to the program's output, and from running the commands that
-//! have no golden file.
+//! The fields come from the golden files, which other tests keep equal to the program's output, and
+//! from running the commands that have no golden file.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::frozen::Release;
 use super::{fixture, run};
 use crate::support::recorded_nats::RecordedNats;
 
-/// Formats, and the start of the paths of their golden files.
+/// The name of each JSON format, with the path prefix of its golden files.
 const GOLDEN: &[(&str, &str)] = &[
     ("status", "status/"),
     ("check", "headless/check"),
@@ -27,7 +27,7 @@ const GOLDEN: &[(&str, &str)] = &[
     ("drill", "drill/report"),
 ];
 
-/// Formats, and commands that print them.
+/// The name of each JSON format, with a command that prints it.
 const COMMANDS: &[(&str, &str)] = &[
     ("why", "why --endpoints lab:1 -o json"),
     ("forecast", "forecast crash leader --endpoints lab:1 -o json"),
@@ -44,10 +44,11 @@ const COMMANDS: &[(&str, &str)] = &[
 /// Objects whose keys are data, such as node ids, and not field names.
 const MAPS: &[&str] = &["by_type", "by_peer", "marks"];
 
-/// Fields that name the kind of a line.
+/// The fields that hold the record type in JSON Lines output.
 const KINDS: &[&str] = &["e", "ev", "event", "cmd"];
 
-/// Adds `path` and, unless the value is null, `path: type`; then the same for everything inside the value.
+/// Adds the lines `path` and `path: type` for a value and all nested values. A null has no type
+/// line.
 fn describe(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
     let kind = match value {
         Value::Null => None,
@@ -83,23 +84,24 @@ fn describe_all(format: &str, text: &str, lines: &mut BTreeSet<String>) {
 
 /// The contents of the JSON files whose paths below `golden` start with `prefix`.
 fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
-    let (directory, start) = prefix.split_once('/').expect("a directory is named");
+    let (directory, start) = prefix.split_once('/').expect("the prefix should name a directory");
     let entries = std::fs::read_dir(golden.join(directory)).into_iter().flatten().flatten();
     let is_wanted = |name: String| name.starts_with(start) && name.contains(".json");
-    let wanted = entries.filter(|entry| is_wanted(entry.file_name().to_string_lossy().into_owned()));
-    wanted.map(|entry| std::fs::read_to_string(entry.path()).expect("it is text")).collect()
+    let matching = entries.filter(|entry| is_wanted(entry.file_name().to_string_lossy().into_owned()));
+    matching.map(|entry| std::fs::read_to_string(entry.path()).expect("the output should be readable")).collect()
 }
 
 #[test]
 fn json_fields_are_only_added() {
-    let (release, directory) = (Release::examined(), tempfile::tempdir().expect("a directory"));
+    let release = Release::examined();
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
     let mut lines = BTreeSet::new();
     for (format, prefix) in GOLDEN {
         for text in golden_files(&release.checkout.join("tests/golden"), prefix) {
             describe_all(format, &text, &mut lines);
         }
     }
-    std::fs::copy(fixture("8ee281b/backup"), directory.path().join("backup")).expect("the fixture exists");
+    std::fs::copy(fixture("8ee281b/backup"), directory.path().join("backup")).expect("the fixture should exist");
     unpack(&fixture("ea9f5ac8/nodes-snapshot-closed.tar.gz"), directory.path());
     let nats = RecordedNats::start("follower-killed");
     for (format, command) in COMMANDS {
@@ -107,10 +109,12 @@ fn json_fields_are_only_added() {
         let output = run(&release.program, directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
-    let core_session = std::fs::read_to_string(fixture("3286fd2/core-session.jsonl")).expect("the fixture exists");
+    let core_session =
+        std::fs::read_to_string(fixture("3286fd2/core-session.jsonl")).expect("the fixture should exist");
     let output = run(&release.program, directory.path(), &["core"], &core_session);
     describe_all("core", &String::from_utf8_lossy(&output.stdout), &mut lines);
-    // The one field whose name was reused: it held the program's version, which is now in `program`.
+    // `version` is the only field that changed its meaning. It used to hold the program's version,
+    // which is now in `program`.
     lines.remove("session(start).version: string");
     release.compare("json_fields.txt", &lines);
 }
@@ -138,19 +142,20 @@ fn json_fields_of_etcd_operations_are_only_added() {
 
 #[test]
 fn deprecated_fields_have_the_values_of_their_replacements() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
     let arguments = ["--json", "--memory", "--nodes", "3", "--pace", "real"];
     let script = "wait leader\nsubmit SET a 1\nwait converged\ncrash n2\ndelay n1>n3 1ms\nstatus\n";
     let output = run(&Release::current().program, directory.path(), &arguments, script).stdout;
     let lines = serde_json::Deserializer::from_slice(&output).into_iter::<Value>().flatten();
-    let status = lines.filter(|line| line["kind"] == "status").last().expect("`status` is answered")["status"].clone();
+    let status =
+        lines.filter(|line| line["kind"] == "status").last().expect("`status` should be answered")["status"].clone();
     assert_eq!((&status["held"], &status["cluster"]["held"]), (&"lab".into(), &"lab".into()));
     for field in ["at_us", "pace", "stopped", "leader", "writes", "mode", "mode_left_us", "chaos", "alarms"] {
         assert_eq!(status[field], status["cluster"][field], "{field}");
     }
     assert_eq!(status["active_faults"][0]["text"], "delay n1>n3 1ms");
     assert_eq!(status["nodes"][1]["life"], "crashed");
-    for node in status["nodes"].as_array().expect("a list") {
+    for node in status["nodes"].as_array().expect("the field should be an array") {
         let old = ["node", "life", "reach", "door", "last_index", "last_term", "first"].map(|field| &node[field]);
         let log = &node["log"];
         let state = &node["run_state"];

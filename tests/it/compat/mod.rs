@@ -1,4 +1,5 @@
-//! The two compatibility promises of `docs/operating/upgrading.md`, checked against what earlier releases wrote and printed.
+//! Checks the compatibility promises in `docs/operating/upgrading.md` against the files and output
+//! of earlier releases.
 
 mod command_line;
 mod data_directories;
@@ -16,19 +17,21 @@ mod rolling_upgrade;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// The releases whose fixtures include every kind of file. 3286fd2 stored fewer kinds.
+/// The commits of releases 0.1.1 and 0.2.0, whose fixtures include every kind of file. Release
+/// 0.1.0 wrote fewer kinds.
 const RELEASES: [&str; 2] = ["8ee281b", "ea9f5ac8"];
 
-/// A file in `tests/fixtures`.
+/// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// Runs a program in `directory` with this standard input, and without the settings of the user who runs the tests.
+/// Runs a program in `directory` with this standard input, and without the settings of the user who
+/// runs the tests.
 fn run(program: &Path, directory: &Path, arguments: &[&str], input: &str) -> Output {
-    std::fs::write(directory.join("input"), input).expect("the input is written");
-    let input = std::fs::File::open(directory.join("input")).expect("the input exists");
+    std::fs::write(directory.join("input"), input).expect("the file should be writable");
+    let input = std::fs::File::open(directory.join("input")).expect("the file should open");
     let mut command = Command::new(program);
     command.args(arguments).current_dir(directory).env("XDG_CONFIG_HOME", directory).stdin(Stdio::from(input));
-    command.output().expect("the program starts")
+    command.output().expect("the command should run")
 }

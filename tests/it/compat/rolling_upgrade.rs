@@ -1,5 +1,5 @@
-//! A cluster of an earlier release is upgraded node by node while clients write. `tests/upgrade.sh` builds that release and runs
-//! this test.
+//! A cluster of an earlier release is upgraded node by node while clients write. `tests/upgrade.sh`
+//! builds that release and runs this test.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,51 +11,62 @@ use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::wait::{TIMEOUT, until};
 
 const CLIENTS: usize = 16;
-/// Writes that must be acknowledged between two steps. Enough for each node to take snapshots.
+/// The number of writes between two upgrade steps. It is large enough to trigger snapshots.
 const WRITES_PER_STEP: u64 = 3_000;
 
-/// The program versions of the nodes that are up and have applied nearly everything.
+/// Returns the program versions of the nodes that are up and lag by fewer than 500 entries.
 fn versions_in_sync(nodes: &Nodes) -> Vec<String> {
-    let output = nodes.command("status").args(["-o", "json"]).output().expect("it starts");
+    let output = nodes.command("status").args(["-o", "json"]).output().expect("the command should run");
     let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let is_in_sync = |node: &&Value| node["presence"] == "up" && node["lag"].as_u64().is_some_and(|lag| lag < 500);
     let in_sync = status["nodes"].as_array().into_iter().flatten().filter(is_in_sync);
     in_sync.filter_map(|node| node["program"].as_str().map(str::to_owned)).collect()
 }
 
-/// Increments its own counter until `stop` is set; then checks that the counter has every increment exactly once.
-async fn count(client: &raft_tui::Client, number: usize, stop: &AtomicBool, acknowledged: &AtomicU64) {
+/// Increments a counter until `stop` is set, then asserts that each increment was applied once.
+async fn increment_until_stopped(
+    client: &raft_tui::Client,
+    number: usize,
+    stop: &AtomicBool,
+    acknowledged: &AtomicU64,
+) {
     let key = bytes::Bytes::from(format!("counter-{number}"));
     let mut increments = 0_u64;
     while !stop.load(Ordering::SeqCst) {
-        client.submit(KvCommand::Incr { key: key.clone(), delta: 1 }.encode()).await.expect("every write succeeds");
+        client.submit(KvCommand::Incr { key: key.clone(), delta: 1 }.encode()).await.expect("the write should succeed");
         increments += 1;
         acknowledged.fetch_add(1, Ordering::SeqCst);
     }
-    let reply = client.read(KvQuery::Get { key }.encode()).await.expect("the read succeeds");
-    assert_eq!(KvReply::decode(&reply).expect("a reply"), KvReply::Value(Some(increments.to_string().into())));
+    let reply = client.read(KvQuery::Get { key }.encode()).await.expect("the read should succeed");
+    assert_eq!(
+        KvReply::decode(&reply).expect("the reply should decode"),
+        KvReply::Value(Some(increments.to_string().into()))
+    );
 }
 
 #[test]
 #[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
-fn a_rolling_upgrade_under_load_fails_no_write_and_loses_none() {
-    let earlier = std::env::var_os("RAFT_TUI_EARLIER").expect("RAFT_TUI_EARLIER names the earlier binary");
+fn rolling_upgrade_under_load_applies_every_write_once() {
+    let earlier = std::env::var_os("RAFT_TUI_EARLIER").expect("RAFT_TUI_EARLIER should name the earlier binary");
     let mut nodes = Nodes::prepare(3, &["--snapshot-entries", "1000"]);
     nodes.use_program(Path::new(&earlier));
     nodes.start_all();
     nodes.use_program(Path::new(PROGRAM));
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
     let client = raft_tui::Client::builder(nodes.ids().into_iter().map(|id| nodes.control(id)));
     let client = client.token_file(nodes.path("tokens")).client_timeout(TIMEOUT);
-    let client = runtime.block_on(client.connect()).expect("the nodes answer");
-    let (stop, acknowledged) = (AtomicBool::new(false), AtomicU64::new(0));
+    let client = runtime.block_on(client.connect()).expect("the connection should succeed");
+    let stop = AtomicBool::new(false);
+    let acknowledged = AtomicU64::new(0);
     let write_more = || {
         let goal = acknowledged.load(Ordering::SeqCst) + WRITES_PER_STEP;
         until("clients write", || (acknowledged.load(Ordering::SeqCst) >= goal).then_some(()));
     };
-    let (stop, acknowledged, client) = (&stop, &acknowledged, &client);
+    let stop = &stop;
+    let acknowledged = &acknowledged;
+    let client = &client;
     std::thread::scope(|scope| {
-        let clients = (0..CLIENTS).map(|number| count(client, number, stop, acknowledged));
+        let clients = (0..CLIENTS).map(|number| increment_until_stopped(client, number, stop, acknowledged));
         scope.spawn(|| runtime.block_on(futures_util::future::join_all(clients)));
         let upgrade = scope.spawn(|| {
             for id in nodes.ids() {
@@ -75,7 +86,7 @@ fn a_rolling_upgrade_under_load_fails_no_write_and_loses_none() {
         // The clients must stop even if the upgrade fails.
         let upgraded = upgrade.join();
         stop.store(true, Ordering::SeqCst);
-        upgraded.expect("the upgrade succeeds");
+        upgraded.expect("the upgrade should succeed");
     });
     assert_eq!(versions_in_sync(&nodes), [env!("CARGO_PKG_VERSION"); 3]);
     println!("{} writes were acknowledged, and each was applied exactly once", acknowledged.load(Ordering::SeqCst));

@@ -15,7 +15,7 @@ use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 use crate::support::wait::TIMEOUT;
 
-/// `cargo run -- ARGUMENTS` starts the program under test, which cargo has built already.
+/// Shell code that precedes each script. It makes `cargo run` start the binary under test.
 const PRELUDE: &str = r#"trap 'echo "failed: $BASH_COMMAND"' ERR
 trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
 cargo() { [ "$1" = run ] && [[ "$*" != *--example* ]] || return 0; while [ "$1" != -- ]; do shift; done; shift; raft-tui "$@"; }
@@ -30,7 +30,8 @@ fn run(shell: &Shell, script: &str) {
     let mut script = script.to_owned();
     let mut setup =
         format!("cd {home}; export HOME={home} TMPDIR={home} PATH=$(dirname {PROGRAM}):$PATH; unset XDG_CONFIG_HOME\n");
-    // Another run of this test must not meet the nodes of this one.
+    // Derive the nodes' IP address from the process id, so that concurrent test runs do not
+    // collide.
     let _ =
         writeln!(setup, "export NODE_IP=127.100.{}.{}", std::process::id() >> 8 & 0xFF, std::process::id() & 0xFF | 1);
     let nodes = script.contains("10.0.0.1:7101").then(|| Nodes::start(3, &["--election-timeout", "1s"]));
@@ -65,18 +66,21 @@ fn run(shell: &Shell, script: &str) {
         }
         assert!(started.elapsed() < 4 * TIMEOUT, "the script does not end:\n{}", terminal.picture());
         if terminal.is_taken() && terminal.picture().lines().filter(|line| !line.trim().is_empty()).count() > 5 {
-            // Esc closes a tour or a dialog. It is sent in a form that cannot merge with the next key.
+            // Press Esc to close any tour or dialog, then `q`. This encoding of Esc cannot merge
+            // with the `q`.
             terminal.press("\x1b[27uq");
         }
         std::thread::sleep(Duration::from_millis(100));
     };
-    // Other programs write to this terminal too.
-    let _ = terminal.take_offence();
+    // Ignore forbidden terminal output, which may come from other programs in the script.
+    let _ = terminal.take_violation();
     assert!(status.success(), "{}", terminal.picture());
 }
 
 fn run_page(page: &str) {
-    let (shell, text, mut script) = (Shell::new(), read(page), String::new());
+    let shell = Shell::new();
+    let text = read(page);
+    let mut script = String::new();
     for (language, block) in text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')) {
         let file = block.lines().next().and_then(|line| line.strip_prefix("# ")).filter(|name| !name.contains(' '));
         match (language, file) {
@@ -100,26 +104,26 @@ macro_rules! pages {
 
 pages! {
     #[ignore = "needs etcd"]
-    readme: "README.md",
-    tutorial: "docs/tutorial.md",
+    readme_commands_run: "README.md",
+    tutorial_commands_run: "docs/tutorial.md",
     #[ignore = "needs nats-server and jq"]
-    nats: "docs/guide/nats.md",
+    nats_guide_commands_run: "docs/guide/nats.md",
     #[ignore = "needs etcd"]
-    drills: "docs/guide/drills.md",
+    drills_guide_commands_run: "docs/guide/drills.md",
     #[ignore = "needs etcd"]
-    etcd_guide: "docs/guide/etcd.md",
+    etcd_guide_commands_run: "docs/guide/etcd.md",
     #[ignore = "needs etcd"]
-    hooks: "docs/guide/hooks.md",
+    hooks_guide_commands_run: "docs/guide/hooks.md",
     #[ignore = "slow"]
-    presenting: "docs/guide/presenting.md",
+    presenting_guide_commands_run: "docs/guide/presenting.md",
     #[ignore = "needs jq"]
-    scripting: "docs/guide/scripting.md",
+    scripting_guide_commands_run: "docs/guide/scripting.md",
     #[ignore = "slow"]
-    simulation: "docs/guide/simulation.md",
+    simulation_guide_commands_run: "docs/guide/simulation.md",
 }
 
 #[test]
-fn no_guide_is_left_out() {
+fn every_guide_with_shell_commands_is_tested() {
     for guide in files("docs/guide", "md").into_iter().filter(|guide| read(guide).contains("```sh")) {
         assert!(PAGES.iter().any(|page| guide.ends_with(page)), "{}", guide.display());
     }
@@ -142,19 +146,19 @@ fn every_subcommand_has_an_example_that_runs() {
         let help = help.replace("|\n", "|");
         let example = help.lines().find(|line| line.starts_with("  ") && line.contains(&name));
         let example = example.unwrap_or_else(|| panic!("{name} has no example")).trim();
-        // An explanation may follow after two spaces.
+        // Drop the explanation that may follow the command after two spaces.
         let example = if example.contains('|') { example } else { example.split("  ").next().unwrap_or_default() };
-        let ending = match command.get_name() {
+        let suffix = match command.get_name() {
             _ if command.has_subcommands() => continue,
             "watch" | "notes" => " | head -1",
             "recover" => " <<< n1",
-            // A busy machine may deserve a warning.
+            // Accept exit code 1, because `check` may warn on a busy machine.
             "check" if name == "raft-tui check" => " || [ $? = 1 ]",
             _ => "",
         };
         let _ = writeln!(
             script,
-            "{}{ending}",
+            "{}{suffix}",
             example
                 .replace("/var/lib/", "")
                 .replace("/etc/bash_completion.d/", "completion-")

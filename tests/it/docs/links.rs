@@ -1,12 +1,12 @@
-//! Links between the pages, and from messages to the pages.
+//! Tests the links within the documentation, and the references to it in the source.
 
 use super::{files, read, root};
 
-fn prose(page: &str) -> String {
+fn without_code_blocks(page: &str) -> String {
     page.split("```").step_by(2).collect()
 }
 
-/// The anchor that code hosts and mdBook give a heading.
+/// Returns the anchor that GitHub and mdBook generate for a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.trim_start_matches('#').trim().chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
@@ -14,7 +14,9 @@ fn anchor(heading: &str) -> String {
 
 #[test]
 fn every_link_resolves_and_every_page_is_in_the_book() {
-    let (manual, summary, mut broken) = (root().join("docs"), read("docs/SUMMARY.md"), Vec::new());
+    let manual = root().join("docs");
+    let summary = read("docs/SUMMARY.md");
+    let mut broken = Vec::new();
     let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| root().join(name));
     for page in files("docs", "md").into_iter().chain(top) {
         let in_manual = page.strip_prefix(&manual).ok();
@@ -23,15 +25,17 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
         {
             broken.push(format!("{} is not in SUMMARY.md", page.display()));
         }
-        let text = prose(&read(&page));
+        let text = without_code_blocks(&read(&page));
         for link in
             text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.starts_with("http"))
         {
             let (file, section) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            let within = if in_manual.is_some() { &manual } else { root() }.canonicalize().expect("it exists");
-            let has_section =
-                || prose(&read(&target)).lines().any(|line| line.starts_with('#') && anchor(line) == section);
+            let within =
+                if in_manual.is_some() { &manual } else { root() }.canonicalize().expect("the path should exist");
+            let has_section = || {
+                without_code_blocks(&read(&target)).lines().any(|line| line.starts_with('#') && anchor(line) == section)
+            };
             if !(target.canonicalize().is_ok_and(|target| target.starts_with(within))
                 && (section.is_empty() || has_section()))
             {
@@ -43,7 +47,7 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
 }
 
 #[test]
-fn every_test_of_a_destructive_operation_exists() {
+fn tests_cited_for_destructive_operations_exist() {
     let page = read("docs/internals/destructive-operations.md");
     let tests: Vec<_> = page.split('`').skip(1).step_by(2).filter_map(|code| code.rsplit_once("::")).collect();
     assert!(!tests.is_empty());
@@ -55,7 +59,7 @@ fn every_test_of_a_destructive_operation_exists() {
 }
 
 #[test]
-fn every_page_that_the_program_names_exists() {
+fn pages_mentioned_in_source_exist() {
     for file in files("src", "rs") {
         let text = read(&file);
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/._-".contains(c));

@@ -1,4 +1,5 @@
-//! The manual: its commands run, its links resolve, and its references match the program.
+//! Tests that the manual's commands run, its links resolve, and its reference pages match the
+//! program.
 
 #[cfg(target_os = "linux")]
 mod commands;
@@ -15,14 +16,17 @@ fn read(path: impl AsRef<Path>) -> String {
     std::fs::read_to_string(root().join(&path)).unwrap_or_else(|error| panic!("{}: {error}", path.as_ref().display()))
 }
 
-/// The files with this extension below a directory of the repository.
+/// Recursively lists the files with `extension` in a directory of the repository.
 fn files(directory: impl AsRef<Path>, extension: &str) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(root().join(directory)).expect("a directory").flatten().map(|entry| entry.path());
+    let entries = std::fs::read_dir(root().join(directory))
+        .expect("the directory should be readable")
+        .flatten()
+        .map(|entry| entry.path());
     let all = entries.flat_map(|path| if path.is_dir() { files(path, extension) } else { vec![path] });
     all.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
 }
 
-/// All subcommands with their full names, in the order of the help.
+/// Returns all subcommands with their full names, in the order of `--help`.
 fn subcommands() -> Vec<(String, clap::Command)> {
     let mut program = raft_tui::cli::definition().term_width(100);
     program.build();

@@ -1,4 +1,4 @@
-//! The reference pages that are generated from the program, or compared with it.
+//! Tests that the reference pages match the program.
 
 use std::fmt::Write as _;
 
@@ -11,7 +11,7 @@ use crate::support::shell::Shell;
 
 const GENERATED: &str =
     "<!-- Generated from here on. To update it, run: BLESS=1 cargo test --all-features docs::references -->\n";
-/// Flags that many commands share. The page lists them once.
+/// The help sections that many subcommands share. The reference page prints each of them only once.
 const SHARED: [&str; 3] = ["Connection", "Other engines", "Dashboard"];
 
 fn check_generated(page: &str, text: &str) {
@@ -24,10 +24,14 @@ fn check_generated(page: &str, text: &str) {
 }
 
 #[test]
-fn the_command_reference_is_the_help() {
+fn command_reference_matches_help() {
     let mut text = format!("\n## raft-tui\n\n```text\n{}```\n", help::overview(definition().term_width(100), true));
     for (name, command) in subcommands() {
-        let about = command.get_long_about().or_else(|| command.get_about()).cloned().expect("a summary");
+        let about = command
+            .get_long_about()
+            .or_else(|| command.get_about())
+            .cloned()
+            .expect("the command should have a summary");
         let help = command.about(about).term_width(100).render_help().to_string();
         let shorten = |section: &str| match section.split_once(":\n") {
             Some((heading, _)) if SHARED.contains(&heading) && name != "raft-tui status" => {
@@ -47,7 +51,7 @@ fn the_command_reference_is_the_help() {
 }
 
 #[test]
-fn the_operation_reference_is_the_grammar() {
+fn operation_reference_matches_grammar() {
     let mut text = String::from("\n| Operation | Effect |\n| --- | --- |\n");
     for (usage, meaning) in Grammar::default().help() {
         let _ = writeln!(text, "| `{}` | {} |", usage.replace('|', "\\|"), meaning.replace('|', "\\|"));
@@ -71,7 +75,7 @@ fn every_troubleshooting_heading_quotes_a_real_message() {
 }
 
 #[test]
-fn the_short_help_fits_a_screen_and_other_tools_commands_get_a_hint() {
+fn short_help_fits_80x24_and_unknown_commands_get_hints() {
     let shell = Shell::new();
     let short = shell.ok("raft-tui -h");
     assert!(short.lines().count() < 24 && short.lines().all(|line| line.len() <= 80), "{short}");

@@ -1,11 +1,11 @@
-//! Addresses that are mistyped, outdated or all changed at once.
+//! Tests clusters whose peer addresses are mistyped, outdated or all changed at once.
 
 use crate::support::nodes::{Nodes, free_ports};
 use crate::support::wait::until;
 
 /// Runs a subcommand, and returns its exit code and everything that it printed.
 fn run(nodes: &Nodes, verb: &str, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = nodes.command(verb).args(arguments).output().expect("it runs");
+    let output = nodes.command(verb).args(arguments).output().expect("the command should run");
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
@@ -18,12 +18,12 @@ fn wait_for_value(nodes: &Nodes, id: u64, value: &str) {
     until("the node has the value", || (run(nodes, "read", &local).1.trim() == value).then_some(()));
 }
 
-fn wait_for_alarm(nodes: &Nodes, words: &str) {
-    until(words, || run(nodes, "check", &["--expect", "3"]).1.contains(words).then_some(()));
+fn wait_for_alarm(nodes: &Nodes, text: &str) {
+    until(text, || run(nodes, "check", &["--expect", "3"]).1.contains(text).then_some(()));
 }
 
 #[test]
-fn a_mistyped_move_raises_an_alarm_and_takes_nobody_away() {
+fn mistyped_move_raises_alarm_and_keeps_node_reachable() {
     let mut nodes = Nodes::start(3, &[]);
     write(&nodes, "1");
     wait_for_value(&nodes, 3, "1");
@@ -40,7 +40,7 @@ fn a_mistyped_move_raises_an_alarm_and_takes_nobody_away() {
 }
 
 #[test]
-fn a_cluster_whose_addresses_all_change_forms_again() {
+fn cluster_recovers_after_all_addresses_change() {
     let mut nodes = Nodes::start(1, &[]);
     let mut console = nodes.console();
     for _ in 0..2 {
@@ -64,11 +64,11 @@ fn a_cluster_whose_addresses_all_change_forms_again() {
 }
 
 #[test]
-fn a_node_that_was_down_reaches_a_leader_that_has_moved() {
+fn paused_node_reconnects_to_leader_that_moved() {
     let mut nodes = Nodes::start(3, &[]);
     write(&nodes, "1");
     wait_for_value(&nodes, 3, "1");
-    // n3 keeps running with the old address of n1, and misses everything that follows.
+    // While paused, n3 keeps the old address of n1 and misses the move.
     nodes.pause(3);
     nodes.terminate(1);
     nodes.relocate(1);

@@ -1,5 +1,5 @@
-//! Rehearses the files in `deploy/`: their command lines and environments run as processes in
-//! network namespaces, with a shared hosts file in place of DNS.
+//! Tests the files in `deploy/` by running their command lines and environments in network
+//! namespaces. A shared hosts file replaces DNS.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
@@ -21,7 +21,8 @@ const BOOTSTRAP: &str = "RAFT_TUI_NODE_BOOTSTRAP_ONCE";
 
 type Variables = BTreeMap<String, String>;
 
-/// Maps the paths of a host or container into its directory, which is also its home.
+/// Rewrites absolute paths to lie in a simulated host's directory, which is also its home
+/// directory.
 fn localized(text: &str) -> String {
     text.replace("/usr/bin/", "")
         .replace("/etc/raft-tui", "etc")
@@ -29,27 +30,32 @@ fn localized(text: &str) -> String {
         .replace("/var/lib/raft-tui", "volume")
 }
 
-/// One of the four steps of the manual.
+/// Returns the shell commands of one step in the deployment guide, counting from 1.
 fn step(number: usize) -> String {
-    localized(PAGE.split("```sh\n").nth(number).and_then(|rest| rest.split("```").next()).expect("a block"))
+    localized(
+        PAGE.split("```sh\n")
+            .nth(number)
+            .and_then(|rest| rest.split("```").next())
+            .expect("the guide should have this step"),
+    )
 }
 
 fn text(value: &Yaml) -> String {
     value.as_str().unwrap_or_else(|| panic!("{value:?} is not a string")).to_owned()
 }
 
-/// The command line and the environment of the image.
+/// Returns the command line and environment that the Dockerfile defines.
 fn image() -> (String, Variables) {
     let lines = |word: &'static str| DOCKERFILE.lines().filter_map(move |line| line.strip_prefix(word));
     let words = lines("ENTRYPOINT ")
         .chain(lines("CMD "))
-        .flat_map(|list| serde_json::from_str::<Vec<String>>(list).expect("a list"));
+        .flat_map(|list| serde_json::from_str::<Vec<String>>(list).expect("the JSON should parse"));
     let variables =
         lines("ENV ").filter_map(|line| line.split_once('=')).map(|(name, value)| (name.into(), value.into()));
     (words.collect::<Vec<_>>().join(" "), variables.collect())
 }
 
-struct Rehearsal {
+struct Deployment {
     running: BTreeMap<u64, Owned>,
     lan: Lan,
     shell: Shell,
@@ -57,13 +63,14 @@ struct Rehearsal {
     variables: BTreeMap<u64, Variables>,
 }
 
-impl Rehearsal {
+impl Deployment {
     fn new(command_line: &str, variables: impl Fn(u64) -> Variables) -> Option<Self> {
         if !require(&[Need::Program("mount")]) {
             return None;
         }
-        let (lan, shell, variables) =
-            (Lan::without_nodes(3)?, Shell::new(), (1..=3).map(|host| (host, variables(host))).collect());
+        let lan = Lan::without_nodes(3)?;
+        let shell = Shell::new();
+        let variables = (1..=3).map(|host| (host, variables(host))).collect();
         let names = |host: u64| format!("{} raft{host} raft-{1}.raft raft-{1}.raft.default\n", address(host), host - 1);
         shell.write("hosts", (1..=3).map(names).collect::<String>());
         shell.ok(&format!("mkdir -p raft{{1,2,3}}/{{etc,volume}}\n{}", step(1)));
@@ -72,7 +79,7 @@ impl Rehearsal {
 
     fn on(&self, host: u64, script: &str) -> Command {
         let enter = if host == OPERATOR { String::new() } else { format!("cd raft{host}; HOME=$PWD") };
-        // `ip netns exec` also gives the command its own mounts.
+        // `ip netns exec` creates a mount namespace, so the bind mount only affects this command.
         let mut command = self.shell.command(&format!("exec ip netns exec {} bash -ec \"$0\"", self.lan.space(host)));
         command.arg(format!("mount --bind hosts /etc/hosts; {enter}\n{script}"));
         command.envs(self.variables.get(&host).into_iter().flatten().map(|(name, value)| (name, localized(value))));
@@ -81,17 +88,17 @@ impl Rehearsal {
 
     fn start(&mut self, host: u64) {
         let child = self.on(host, &format!("exec {} > log 2>&1", self.command_line)).spawn();
-        self.running.insert(host, Owned(child.expect("it starts")));
+        self.running.insert(host, Owned(child.expect("the process should start")));
     }
 
     /// Repeats a script until it succeeds.
     fn eventually(&self, host: u64, script: &str) -> Ran {
         retry(|| {
-            let ran = finish(&mut self.on(host, script));
-            if ran.code == 0 {
-                return Ok(ran);
+            let output = finish(&mut self.on(host, script));
+            if output.code == 0 {
+                return Ok(output);
             }
-            Err(format!("{script}: {}\n{}", ran.text, self.shell.run("tail -n 6 raft?/log").stdout))
+            Err(format!("{script}: {}\n{}", output.text, self.shell.run("tail -n 6 raft?/log").stdout))
         })
     }
 
@@ -116,13 +123,17 @@ impl Rehearsal {
     }
 
     fn assert_refuses_to_start(&mut self, host: u64) {
-        let child = &mut self.running.get_mut(&host).expect("it was started").0;
-        assert_eq!(until("an exit", || child.try_wait().expect("a child")).code(), Some(76));
+        let child = &mut self.running.get_mut(&host).expect("the node should be running").0;
+        assert_eq!(
+            until("an exit", || child.try_wait().expect("the process status should be available")).code(),
+            Some(76)
+        );
         assert_eq!(self.shell.ok(&format!("find raft{host}/volume -type f")), "");
     }
 
-    /// A kill, a changed address, a lost disk, and then two. The variables in `new_id` make host 2 node 4.
-    fn survive(&mut self, console: u64, new_id: &[(&str, &str)], peer_address: &str) {
+    /// Takes the cluster through a crash, an address change, one lost disk, and then two lost
+    /// disks. `new_id` holds the environment variables that restart host 2 as node 4.
+    fn assert_survives_failures(&mut self, console: u64, new_id: &[(&str, &str)], peer_address: &str) {
         let write = |this: &Self, key: &str| {
             this.eventually(console, &format!("raft-tui submit SET {key} kept"));
             this.assert_healthy(console);
@@ -137,7 +148,8 @@ impl Rehearsal {
         write(self, "killed");
 
         self.running.remove(&3);
-        let (old, new) = (address(3), address(33));
+        let old = address(3);
+        let new = address(33);
         self.eventually(3, &format!("ip addr flush dev eth0; ip addr add {new}/24 dev eth0"));
         self.shell.write("hosts", self.shell.read("hosts").replace(&old, &new));
         self.start(3);
@@ -167,7 +179,8 @@ impl Rehearsal {
         write(self, "replaced");
         assert_eq!(self.eventually(console, "raft-tui read first --level local --via n4").text, "kept");
 
-        // Two founders are a majority of the list in their settings, and no intact member is there to stop them.
+        // Two wiped nodes must not form a new cluster, although they are a majority of their peer
+        // list and no intact member is running.
         self.running.remove(&2);
         for host in [1, 3] {
             self.lose_disk(host);
@@ -184,80 +197,96 @@ impl Rehearsal {
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn the_four_steps_start_the_systemd_unit() {
+fn documented_steps_deploy_working_systemd_cluster() {
     let setting = |name: &str| UNIT.lines().find_map(|line| line.strip_prefix(name)).expect(name);
     assert!(setting("RestartPreventExitStatus=").contains("76"));
     let variables = |host| Variables::from_iter((host == 1).then(|| ("NOTIFY_SOCKET".into(), "../notify".into())));
-    let Some(mut it) = Rehearsal::new(setting("ExecStart="), variables) else { return };
-    let systemd = UnixDatagram::bind(it.shell.path("notify")).expect("a socket");
-    systemd.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let Some(mut cluster) = Deployment::new(setting("ExecStart="), variables) else { return };
+    let systemd = UnixDatagram::bind(cluster.shell.path("notify")).expect("the address should be free");
+    systemd.set_read_timeout(Some(TIMEOUT)).expect("the socket option should be set");
     let notification = || {
         let mut bytes = [0; 512];
         systemd
             .recv(&mut bytes)
             .map(|length| String::from_utf8_lossy(&bytes[..length]).into_owned())
-            .expect("a notification")
+            .expect("the node should notify systemd")
     };
     let hosts = r#"ssh() (cd "${1#*@}"; eval "$2"); chown() { :; }; systemctl() { touch enabled; }"#;
-    it.shell.ok(&format!("{hosts}\n{}{}ls raft{{1,2,3}}/enabled", step(2), step(3)));
-    (1..=3).for_each(|host| it.start(host));
+    cluster.shell.ok(&format!("{hosts}\n{}{}ls raft{{1,2,3}}/enabled", step(2), step(3)));
+    (1..=3).for_each(|host| cluster.start(host));
     assert!(notification().starts_with("READY=1\n"));
-    let connected = finish(&mut it.on(OPERATOR, &format!("{hosts}\n{}", step(4))));
+    let connected = finish(&mut cluster.on(OPERATOR, &format!("{hosts}\n{}", step(4))));
     assert!(connected.code == 0 && connected.has(&["raft3:7001"]), "{connected:?}");
 
-    it.shell.ok(&format!("kill {}", it.running[&1].0.id()));
+    cluster.shell.ok(&format!("kill {}", cluster.running[&1].0.id()));
     assert_eq!(notification(), "STOPPING=1");
-    assert!(it.running.remove(&1).expect("it ran").0.wait().expect("it ends").success());
-    assert!(it.shell.read("raft1/log").contains(" INFO "));
-    it.start(1);
-    it.survive(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
+    assert!(
+        cluster
+            .running
+            .remove(&1)
+            .expect("the node should be running")
+            .0
+            .wait()
+            .expect("the process should exit")
+            .success()
+    );
+    assert!(cluster.shell.read("raft1/log").contains(" INFO "));
+    cluster.start(1);
+    cluster.assert_survives_failures(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
 #[test]
 #[ignore = "needs root, iproute2 and socat"]
-fn the_compose_file_works_through_mapped_ports() {
+fn compose_cluster_works_through_mapped_ports() {
     if !require(&[Need::Program("socat")]) {
         return;
     }
-    let compose = YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).expect("it is YAML");
+    let compose =
+        YamlLoader::load_from_str(include_str!("../../../deploy/compose.yaml")).expect("the YAML should parse");
     let service = |host: u64| &compose[0]["services"][&*format!("raft{host}")];
     let variables = |host| {
-        let own = &service(host)["environment"];
-        let all =
-            [&own["<<"], own].into_iter().filter_map(Yaml::as_hash).flatten().filter(|(name, _)| text(name) != "<<");
+        let environment = &service(host)["environment"];
+        let all = [&environment["<<"], environment]
+            .into_iter()
+            .filter_map(Yaml::as_hash)
+            .flatten()
+            .filter(|(name, _)| text(name) != "<<");
         image()
             .1
             .into_iter()
             .chain(all.map(|(name, value)| (text(name), text(value).replace("${RAFT_BOOTSTRAP:-false}", "true"))))
             .collect()
     };
-    let Some(mut it) = Rehearsal::new(&image().0, variables) else { return };
-    it.mount_secrets();
+    let Some(mut cluster) = Deployment::new(&image().0, variables) else { return };
+    cluster.mount_secrets();
     let _mappings = [1, 2, 3].map(|host| {
         let mapping = text(&service(host)["ports"][0]);
         let [ip, outer, inner] = mapping.split(':').collect::<Vec<_>>()[..] else { panic!("{mapping}") };
-        it.start(host);
+        cluster.start(host);
         let forward = format!(
             "exec socat -T 30 TCP4-LISTEN:{outer},bind={ip},fork TCP4:raft{host}:{inner},connect-timeout=2 2>/dev/null"
         );
-        Owned(it.on(OPERATOR, &forward).spawn().expect("socat starts"))
+        Owned(cluster.on(OPERATOR, &forward).spawn().expect("the process should start"))
     });
-    it.shell.ok("raft-tui context set compose --endpoints 127.0.0.1:7101 --token-file pki/tokens --tls-ca pki/ca.pem");
-    it.eventually(OPERATOR, "raft-tui member list | grep 'running.*127.0.0.1:7103'");
-    it.survive(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
+    cluster
+        .shell
+        .ok("raft-tui context set compose --endpoints 127.0.0.1:7101 --token-file pki/tokens --tls-ca pki/ca.pem");
+    cluster.eventually(OPERATOR, "raft-tui member list | grep 'running.*127.0.0.1:7103'");
+    cluster.assert_survives_failures(OPERATOR, &[("RAFT_TUI_NODE_ID", "4"), (BOOTSTRAP, "true")], "raft2:7001");
 }
 
 #[test]
 #[ignore = "needs root, iproute2 and curl"]
-fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
+fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     if !require(&[Need::Program("curl")]) {
         return;
     }
-    let documents = YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).expect("it is YAML");
+    let documents =
+        YamlLoader::load_from_str(include_str!("../../../deploy/kubernetes.yaml")).expect("the YAML should parse");
     let container = &documents[2]["spec"]["template"]["spec"]["containers"][0];
     let variables = |host: u64| {
         let mut all = image().1;
-        for variable in container["env"].as_vec().expect("a list") {
+        for variable in container["env"].as_vec().expect("the field should be an array") {
             let value = match (variable["value"].as_str(), variable["valueFrom"]["fieldRef"]["fieldPath"].as_str()) {
                 (Some(value), _) => {
                     all.iter().fold(value.to_owned(), |value, (name, to)| value.replace(&format!("$({name})"), to))
@@ -273,27 +302,34 @@ fn the_stateful_set_takes_ids_from_pod_names_and_is_probed_without_a_token() {
         }
         all
     };
-    let Some(mut it) = Rehearsal::new(&image().0, variables) else { return };
-    it.mount_secrets();
-    (1..=3).for_each(|host| it.start(host));
-    // The comparison also shows that the body is empty.
-    let probe = |it: &Rehearsal, name: &str, status: u16| {
+    let Some(mut cluster) = Deployment::new(&image().0, variables) else { return };
+    cluster.mount_secrets();
+    (1..=3).for_each(|host| cluster.start(host));
+    // curl prints the body before the status code, so this also checks that the body is empty.
+    let probe = |cluster: &Deployment, name: &str, status: u16| {
         let get = &container[name]["httpGet"];
-        let url =
-            format!("{}://raft2:{}{}", text(&get["scheme"]), get["port"].as_i64().expect("a port"), text(&get["path"]));
-        it.eventually(OPERATOR, &format!("test \"$(curl -sk -w '%{{http_code}}' {url})\" = {status}"));
+        let url = format!(
+            "{}://raft2:{}{}",
+            text(&get["scheme"]),
+            get["port"].as_i64().expect("the field should be a number"),
+            text(&get["path"])
+        );
+        cluster.eventually(OPERATOR, &format!("test \"$(curl -sk -w '%{{http_code}}' {url})\" = {status}"));
     };
-    probe(&it, "startupProbe", 200);
-    probe(&it, "readinessProbe", 200);
-    assert_rollout_waits_for_a_stopped_pod(&mut it);
-    it.survive(1, &[("RAFT_TUI_NODE_ID_MAP", "raft-1=4")], "raft-1.raft:7001");
-    probe(&it, "readinessProbe", 503);
-    probe(&it, "livenessProbe", 200);
+    probe(&cluster, "startupProbe", 200);
+    probe(&cluster, "readinessProbe", 200);
+    assert_rollout_waits_for_a_stopped_pod(&mut cluster);
+    cluster.assert_survives_failures(1, &[("RAFT_TUI_NODE_ID_MAP", "raft-1=4")], "raft-1.raft:7001");
+    probe(&cluster, "readinessProbe", 503);
+    probe(&cluster, "livenessProbe", 200);
 }
 
 /// Runs the manual's rollout loop with a `kubectl` that only prints what it would delete.
-fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Rehearsal) {
-    let rollout = PAGE.split("```").find_map(|block| block.strip_prefix("sh\nfor pod")).expect("the manual has a loop");
+fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
+    let rollout = PAGE
+        .split("```")
+        .find_map(|block| block.strip_prefix("sh\nfor pod"))
+        .expect("the manual should have a rollout loop");
     let script = format!(
         r#"kubectl() {{ if [ "$1" = exec ]; then "${{@:4}}"; else echo "$*"; fi; }}
            sleep() {{ echo waiting; exit 1; }}

@@ -1,4 +1,4 @@
-//! Drills through the real binary, on processes.
+//! Tests `raft-tui drill` through the real binary.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Output, Stdio};
@@ -10,9 +10,9 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 #[test]
-fn a_frozen_leader_gives_way_and_the_report_says_how() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("freeze.toml");
+fn frozen_leader_drill_passes_and_writes_all_reports() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("freeze.toml");
     let text = r#"
 [drill]
 name = "freeze"
@@ -28,30 +28,30 @@ after = ["role target == follower within 30s"]
 run = "\"$CHECK\" check --expect 3"
 within = "1m"
 "#;
-    std::fs::write(&file, text).expect("it is written");
-    let out = folder.path().join("out");
-    let ended = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    std::fs::write(&file, text).expect("the file should be writable");
+    let out = dir.path().join("out");
+    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
         .env("CHECK", env!("CARGO_BIN_EXE_raft-tui"))
         .args(["drill", "run"])
         .arg(&file)
         .args(["--processes", "--nodes", "3", "-o", "json", "--report"])
         .arg(&out)
         .output()
-        .expect("it starts");
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(0), "{said}{}", String::from_utf8_lossy(&ended.stdout));
-    let report: serde_json::Value = serde_json::from_slice(&ended.stdout).expect("it is JSON");
+        .expect("the command should run");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(0), "{printed}{}", String::from_utf8_lossy(&output.stdout));
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("the JSON should parse");
     let step = &report["drills"][0]["steps"][0];
     assert_eq!((&report["verdict"], &step["proof"]["proved"]), (&"held".into(), &true.into()), "{report}");
     let alert = &report["drills"][0]["alert"];
-    assert!(alert["after_us"].is_u64() && alert["said"].as_str().is_some_and(|said| !said.is_empty()), "{alert}");
-    let seen = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+    assert!(alert["after_us"].is_u64() && alert["said"].as_str().is_some_and(|printed| !printed.is_empty()), "{alert}");
+    let replay = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
         .args(["replay", "--plain"])
         .arg(out.join("freeze.rtd"))
         .output()
-        .expect("it starts");
-    assert!(String::from_utf8_lossy(&seen.stdout).contains("leads term"), "{seen:?}");
-    let page = std::fs::read_to_string(out.join("drill.html")).expect("a page");
+        .expect("the command should run");
+    assert!(String::from_utf8_lossy(&replay.stdout).contains("leads term"), "{replay:?}");
+    let page = std::fs::read_to_string(out.join("drill.html")).expect("the file should be readable");
     assert!(page.contains("raft-tui replay <a href=\"freeze.rtd\">"), "{page}");
     for name in ["drill.html", "drill.md", "drill.json", "junit.xml"] {
         let text = std::fs::read_to_string(out.join(name)).expect(name);
@@ -60,53 +60,53 @@ within = "1m"
 }
 
 #[test]
-fn a_drill_that_nobody_knows_is_a_wrong_command_line() {
-    let ended = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "run", "kill-leadr"]).output();
-    let ended = ended.expect("it starts");
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(64), "{said}");
-    assert!(said.contains("did you mean `kill-leader`?"), "{said}");
+fn unknown_drill_name_is_usage_error_with_suggestion() {
+    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "run", "kill-leadr"]).output();
+    let output = output.expect("the command should run");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(64), "{printed}");
+    assert!(printed.contains("did you mean `kill-leader`?"), "{printed}");
 }
 
-/// Three nodes that allow faults, and somebody who may inject them.
-struct Elsewhere {
+/// Three node processes that allow fault injection, and a token with chaos access.
+struct RemoteCluster {
     root: tempfile::TempDir,
     control: u16,
     token: String,
     _nodes: Vec<Running>,
 }
 
-impl Elsewhere {
+impl RemoteCluster {
     fn start() -> Self {
-        let root = tempfile::tempdir().expect("a folder");
-        let token = root.path().join("token").to_str().expect("it is text").to_owned();
-        let made =
+        let root = tempfile::tempdir().expect("the temp dir should be created");
+        let token = root.path().join("token").to_str().expect("the path should be UTF-8").to_owned();
+        let created =
             Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["token", "chaos", "ann", "--file", &token]).output();
-        assert!(made.expect("it starts").status.success());
+        assert!(created.expect("the command should run").status.success());
         let mut members = three(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
-        // An id that allows faults.
+        // The cluster id encodes whether faults are allowed, and this id allows them.
         for member in members.values_mut() {
             member.cluster = Some("0b");
         }
         let nodes = members.values().map(Member::start).collect();
-        let elsewhere = Self { root, control: members[&1].control, token, _nodes: nodes };
-        let writes = || elsewhere.ask("submit", "SET k v").status.success().then_some(());
+        let cluster = Self { root, control: members[&1].control, token, _nodes: nodes };
+        let writes = || cluster.ask("submit", "SET k v").status.success().then_some(());
         until("a write is acknowledged", writes);
-        elsewhere
+        cluster
     }
 
     fn ask(&self, verb: &str, text: &str) -> Output {
         ask(verb, &[self.control], &[text, "--token-file", &self.token])
     }
 
-    /// A drill of this name that isolates somebody; nothing runs yet.
-    fn drill(&self, name: &str, whom: &str, [baseline, ttl]: [&str; 2]) -> Command {
+    /// Writes a drill that isolates `target`, and returns the command that runs it.
+    fn drill(&self, name: &str, target: &str, [baseline, ttl]: [&str; 2]) -> Command {
         let file = self.root.path().join(format!("{name}.toml"));
         let text = format!(
             "[drill]\nname = \"{name}\"\nhypothesis = \"one leads\"\n[baseline]\nfor = \"{baseline}\"\n[[step]]\n\
-             fault = \"isolate {whom}\"\nttl = \"{ttl}\"\nexpect = [\"leaders == 1 within {ttl}\"]\n"
+             fault = \"isolate {target}\"\nttl = \"{ttl}\"\nexpect = [\"leaders == 1 within {ttl}\"]\n"
         );
-        std::fs::write(&file, text).expect("it is written");
+        std::fs::write(&file, text).expect("the file should be writable");
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         let endpoint = format!("127.0.0.1:{}", self.control);
         command.args(["drill", "run"]).arg(&file);
@@ -115,60 +115,63 @@ impl Elsewhere {
     }
 }
 
-fn said(command: &mut Command) -> (Option<i32>, String) {
-    let ended = command.output().expect("it starts");
-    (ended.status.code(), String::from_utf8_lossy(&ended.stdout).into_owned())
+fn run_command(command: &mut Command) -> (Option<i32>, String) {
+    let output = command.output().expect("the command should run");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_cluster_elsewhere_loses_its_leader_only_with_a_yes() {
-    let elsewhere = Elsewhere::start();
-    let drill = || elsewhere.drill("isolate", "leader", ["500ms", "6s"]);
-    let (code, told) = said(&mut drill());
-    assert!(code == Some(77) && told.contains("Add --yes"), "{code:?} {told}");
-    let (code, told) = said(drill().arg("--yes"));
-    assert!(code == Some(0) && told.contains("no message arrived"), "{code:?} {told}");
-    let keys = String::from_utf8_lossy(&elsewhere.ask("read", "LIST").stdout).into_owned();
-    assert!(keys.contains('k') && !keys.contains("drill-"), "its clients remove what they wrote: {keys}");
+fn isolating_remote_leader_requires_yes_flag() {
+    let cluster = RemoteCluster::start();
+    let drill = || cluster.drill("isolate", "leader", ["500ms", "6s"]);
+    let (code, stdout) = run_command(&mut drill());
+    assert!(code == Some(77) && stdout.contains("Add --yes"), "{code:?} {stdout}");
+    let (code, stdout) = run_command(drill().arg("--yes"));
+    assert!(code == Some(0) && stdout.contains("no message arrived"), "{code:?} {stdout}");
+    let keys = String::from_utf8_lossy(&cluster.ask("read", "LIST").stdout).into_owned();
+    assert!(keys.contains('k') && !keys.contains("drill-"), "the drill should delete its keys: {keys}");
 }
 
 #[test]
 #[ignore = "slow"]
-fn one_drill_at_a_time_and_one_that_is_killed_leaves_no_fault() {
-    let elsewhere = Elsewhere::start();
-    let keys = || String::from_utf8_lossy(&elsewhere.ask("read", "LIST drill-").stdout).into_owned();
-    let mut first = elsewhere.drill("long drill", "follower", ["1m", "2m"]);
-    let mut running = first.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    until("its clients write", || keys().contains("drill-long_drill-").then_some(()));
-    let mut second = elsewhere.drill("second", "follower", ["500ms", "3s"]);
-    let (code, told) = said(&mut second);
-    assert!(code == Some(77) && told.contains("the drill `long drill` is running on this cluster"), "{code:?} {told}");
-    running.kill().expect("it runs");
-    running.wait().expect("it is killed");
+fn drills_are_exclusive_and_killed_drill_leaves_no_fault() {
+    let cluster = RemoteCluster::start();
+    let keys = || String::from_utf8_lossy(&cluster.ask("read", "LIST drill-").stdout).into_owned();
+    let mut first = cluster.drill("long drill", "follower", ["1m", "2m"]);
+    let mut running = first.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start");
+    until("the drill's first write", || keys().contains("drill-long_drill-").then_some(()));
+    let mut second = cluster.drill("second", "follower", ["500ms", "3s"]);
+    let (code, stdout) = run_command(&mut second);
+    assert!(
+        code == Some(77) && stdout.contains("the drill `long drill` is running on this cluster"),
+        "{code:?} {stdout}"
+    );
+    running.kill().expect("the signal should be sent");
+    running.wait().expect("the process should exit");
 
-    let status = || String::from_utf8_lossy(&elsewhere.ask("ctl", "status").stdout).into_owned();
-    let mut third = elsewhere.drill("third", "follower", ["500ms", "2m"]);
-    let mut running = third.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    until("its fault is in force", || status().contains("isolate").then_some(()));
-    let (code, told) = said(&mut second);
-    assert!(code == Some(77) && told.contains("the drill `third` is running on this cluster"), "{code:?} {told}");
-    running.kill().expect("it runs");
-    running.wait().expect("it is killed");
-    until("nodes take it back", || (!status().contains("isolate")).then_some(()));
-    let (code, told) = said(&mut second);
-    assert!(code == Some(0) && told.contains("the drill `third` was interrupted"), "{code:?} {told}");
+    let status = || String::from_utf8_lossy(&cluster.ask("ctl", "status").stdout).into_owned();
+    let mut third = cluster.drill("third", "follower", ["500ms", "2m"]);
+    let mut running = third.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start");
+    until("the drill's fault", || status().contains("isolate").then_some(()));
+    let (code, stdout) = run_command(&mut second);
+    assert!(code == Some(77) && stdout.contains("the drill `third` is running on this cluster"), "{code:?} {stdout}");
+    running.kill().expect("the signal should be sent");
+    running.wait().expect("the process should exit");
+    until("the fault to expire", || (!status().contains("isolate")).then_some(()));
+    let (code, stdout) = run_command(&mut second);
+    assert!(code == Some(0) && stdout.contains("the drill `third` was interrupted"), "{code:?} {stdout}");
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_console_that_is_killed_in_a_drill_leaves_no_fault() {
-    let elsewhere = Elsewhere::start();
-    let status = || String::from_utf8_lossy(&elsewhere.ask("ctl", "status").stdout).into_owned();
-    let endpoint = format!("127.0.0.1:{}", elsewhere.control);
-    let mut console = Terminal::start(120, 40, &["attach", &endpoint, "--token-file", &elsewhere.token]);
+fn dashboard_killed_during_drill_leaves_no_fault() {
+    let cluster = RemoteCluster::start();
+    let status = || String::from_utf8_lossy(&cluster.ask("ctl", "status").stdout).into_owned();
+    let endpoint = format!("127.0.0.1:{}", cluster.control);
+    let mut console = Terminal::start(120, 40, &["attach", &endpoint, "--token-file", &cluster.token]);
     console.until_shown("3 of 3 up");
-    // Arms it for a drill, with a reason.
+    // Arm the console for drills, and enter a reason.
     console.press("A\x1b[Cpractise\r");
     console.until_shown("DRILL");
     console.press("D");
@@ -177,104 +180,111 @@ fn a_console_that_is_killed_in_a_drill_leaves_no_fault() {
     console.press("\r");
     console.until_shown("raft-tui drill run isolate-follower");
     console.press("\r");
-    until("its fault is in force", || status().contains("isolate").then_some(()));
-    let pid = Pid::from_raw(i32::try_from(console.id()).expect("an id")).expect("it runs");
-    kill_process(pid, Signal::KILL).expect("a process of our own");
+    until("the drill's fault", || status().contains("isolate").then_some(()));
+    let pid =
+        Pid::from_raw(i32::try_from(console.id()).expect("the pid should be valid")).expect("the pid should be valid");
+    kill_process(pid, Signal::KILL).expect("the signal should be sent");
     console.end();
-    until("nodes take it back", || (!status().contains("isolate")).then_some(()));
+    until("the fault to expire", || (!status().contains("isolate")).then_some(()));
 }
 
 #[test]
 #[ignore = "slow"]
-fn of_two_drills_that_begin_together_one_is_refused() {
-    let elsewhere = Elsewhere::start();
+fn one_of_two_simultaneous_drills_is_refused() {
+    let cluster = RemoteCluster::start();
     let start = |name: &str| {
-        let mut drill = elsewhere.drill(name, "follower", ["500ms", "8s"]);
-        drill.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts")
+        let mut drill = cluster.drill(name, "follower", ["500ms", "8s"]);
+        drill.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the process should start")
     };
-    let both = [start("one"), start("other")].map(|running| running.wait_with_output().expect("it ends"));
-    let mut ends = both.map(|ended| (ended.status.code(), String::from_utf8_lossy(&ended.stdout).into_owned()));
-    ends.sort();
-    assert_eq!([ends[0].0, ends[1].0], [Some(0), Some(77)], "{ends:?}");
-    assert!(ends[1].1.contains("is running on this cluster"), "{ends:?}");
+    let both =
+        [start("one"), start("other")].map(|running| running.wait_with_output().expect("the process should exit"));
+    let mut results = both.map(|output| (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned()));
+    results.sort();
+    assert_eq!([results[0].0, results[1].0], [Some(0), Some(77)], "{results:?}");
+    assert!(results[1].1.contains("is running on this cluster"), "{results:?}");
 }
 
 #[test]
-fn a_suite_that_was_interrupted_says_so() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("short.toml");
+fn interrupted_suite_is_reported_as_aborted() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("short.toml");
     let text = "[drill]\nname = \"short\"\nhypothesis = \"one leads\"\n[baseline]\nfor = \"500ms\"\n[[step]]\n\
                 note = \"a cut\"\nfault = \"isolate follower\"\nttl = \"1s\"\nexpect = [\"up >= 2\"]\n";
-    std::fs::write(&file, text).expect("it is written");
+    std::fs::write(&file, text).expect("the file should be writable");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args(["drill", "run"]).arg(&file).args(["-n", "3", "--repeat", "50"]);
-    let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    let mut told = BufReader::new(running.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
-    // Nothing is left to be done in the first one but to close it.
-    told.find(|line| line.contains("HELD a cut")).expect("the first one holds");
-    kill_process(Pid::from_child(&running), Signal::INT).expect("a process of our own");
-    // It would not end if nobody read what it tells.
-    let rest: Vec<_> = told.collect();
-    let ended = running.wait_with_output().expect("it ends");
-    let said = String::from_utf8_lossy(&ended.stdout);
-    assert_eq!(ended.status.code(), Some(6), "{said}{rest:?}");
-    assert!(said.contains("ABORTED") && said.contains("not run: short"), "{said}");
+    let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the process should start");
+    let mut progress =
+        BufReader::new(running.stderr.take().expect("the stream should be piped")).lines().map_while(Result::ok);
+    // Wait until the first drill has passed its only step.
+    progress.find(|line| line.contains("HELD a cut")).expect("the first drill should pass");
+    kill_process(Pid::from_child(&running), Signal::INT).expect("the signal should be sent");
+    // Drain standard error, so that the process cannot block on a full pipe.
+    let rest: Vec<_> = progress.collect();
+    let output = running.wait_with_output().expect("the process should exit");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(6), "{printed}{rest:?}");
+    assert!(printed.contains("ABORTED") && printed.contains("not run: short"), "{printed}");
 }
 
 #[test]
-fn a_cluster_that_is_not_there_stands_in_the_report() {
-    let out = tempfile::tempdir().expect("a folder");
+fn unreachable_cluster_is_reported_as_inconclusive() {
+    let out = tempfile::tempdir().expect("the temp dir should be created");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args(["drill", "run", "isolate-follower", "--endpoints", "127.0.0.1:1", "--timeout", "1s", "--report"]);
-    let (code, told) = said(command.arg(out.path()));
-    assert!(code == Some(7) && told.contains("INCONCLUSIVE"), "{code:?} {told}");
-    let cases = std::fs::read_to_string(out.path().join("junit.xml")).expect("it is written");
+    let (code, stdout) = run_command(command.arg(out.path()));
+    assert!(code == Some(7) && stdout.contains("INCONCLUSIVE"), "{code:?} {stdout}");
+    let cases = std::fs::read_to_string(out.path().join("junit.xml")).expect("the file should be readable");
     assert!(cases.contains("errors=\"1\""), "{cases}");
 }
 
 #[test]
-fn suites_and_files_can_be_shown() {
-    let show = |what: &str| said(Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "show", what]));
-    let (code, told) = show("quick");
-    assert!(code == Some(0) && told.starts_with("kill-leader ") && told.lines().count() == 5, "{told}");
+fn drill_show_prints_suites_and_drills() {
+    let show = |what: &str| run_command(Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["drill", "show", what]));
+    let (code, stdout) = show("quick");
+    assert!(code == Some(0) && stdout.starts_with("kill-leader ") && stdout.lines().count() == 5, "{stdout}");
     assert!(show("kill-leader").1.contains("[[step]]"));
     assert_eq!(show("no-such-file.toml").0, Some(64));
 }
 
 #[test]
-fn elections_are_written_as_samples_with_their_sum() {
-    let run = |more: &[&str]| {
+fn election_trials_print_samples_and_summary() {
+    let run = |extra_args: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        let ended = command.args(["drill", "elections", "--trials", "20"]).args(more).output().expect("it starts");
-        (ended.status.code(), String::from_utf8_lossy(&ended.stdout).into_owned())
+        let output = command
+            .args(["drill", "elections", "--trials", "20"])
+            .args(extra_args)
+            .output()
+            .expect("the command should run");
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };
-    let (code, said) = run(&["-o", "jsonl"]);
+    let (code, printed) = run(&["-o", "jsonl"]);
     let lines: Vec<serde_json::Value> =
-        said.lines().map(|line| serde_json::from_str(line).expect("it is JSON")).collect();
-    assert_eq!((code, lines.len()), (Some(0), 21), "{said}");
+        printed.lines().map(|line| serde_json::from_str(line).expect("the JSON should parse")).collect();
+    assert_eq!((code, lines.len()), (Some(0), 21), "{printed}");
     let mut times: Vec<_> = lines[..20].iter().map(|trial| trial["without_leader_us"].as_u64()).collect();
     times.sort_unstable();
     let summary = &lines[20]["summary"];
-    assert_eq!((summary["trials"].as_u64(), summary["p50_us"].as_u64()), (Some(20), times[9]), "{said}");
-    assert_eq!(run(&["-o", "jsonl"]).1, said, "the same seed gives the same trials");
-    assert_eq!(run(&["--timeout", "155ms-300ms"]).0, Some(64), "a timeout that is no number of ticks");
+    assert_eq!((summary["trials"].as_u64(), summary["p50_us"].as_u64()), (Some(20), times[9]), "{printed}");
+    assert_eq!(run(&["-o", "jsonl"]).1, printed, "the same seed should give the same trials");
+    assert_eq!(run(&["--timeout", "155ms-300ms"]).0, Some(64), "timeouts should be whole ticks");
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_simulated_drill_can_be_repeated_by_its_seed() {
+fn simulated_drill_is_reproducible_from_seed() {
     let run = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        let ended =
+        let output =
             command.args(["drill", "run", "freeze-leader", "--simulated", "-n", "3", "--seed", "11", "-o", "json"]);
-        let ended = ended.output().expect("it starts");
-        let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert!(ended.status.success() && said.contains("--seed 11"), "{said}");
-        (String::from_utf8(ended.stdout).expect("it is text"), said)
+        let output = output.output().expect("the command should run");
+        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success() && printed.contains("--seed 11"), "{printed}");
+        (String::from_utf8(output.stdout).expect("the output should be UTF-8"), printed)
     };
     let once = run();
     assert_eq!(run(), once);
-    let report: serde_json::Value = serde_json::from_str(&once.0).expect("it is JSON");
+    let report: serde_json::Value = serde_json::from_str(&once.0).expect("the JSON should parse");
     assert_eq!(
         (&report["verdict"], &report["drills"][0]["cluster"]),
         (&"held".into(), &"simulated".into()),

@@ -1,4 +1,4 @@
-//! A drill does no harm to the cluster that it runs on, and can judge the user's application.
+//! Tests that drills do not harm their cluster, and that probes can check the user's application.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -40,21 +40,21 @@ impl Staging {
 
     #[track_caller]
     fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
-        let ran = finish(&mut self.command(line));
-        assert!(ran.code == code && ran.has(parts), "{line}: {} {}", ran.code, ran.text);
-        ran
+        let output = finish(&mut self.command(line));
+        assert!(output.code == code && output.has(parts), "{line}: {} {}", output.code, output.text);
+        output
     }
 
     /// Writes a drill, and returns the command that runs it.
     fn drill(&self, text: &str) -> &'static str {
         fs::write(self.0.path("d.toml"), format!("baseline.for = '1s'\n[drill]\nname = 'd'\nhypothesis = 'h'\n{text}"))
-            .expect("it is written");
+            .expect("the file should be writable");
         "drill run d.toml --context staging --timeout 30s"
     }
 }
 
 #[test]
-fn production_needs_its_name_and_keeps_its_keys_and_voters() {
+fn production_drill_needs_confirmation_and_preserves_keys_and_voters() {
     let staging = Staging::start();
     staging.expect("context set staging --production", 0, &[]);
     let keys = ["drill-schedule", "drill-d-0123456789abcdef-0-0"];
@@ -76,27 +76,29 @@ fn production_needs_its_name_and_keeps_its_keys_and_voters() {
 
 #[test]
 #[ignore = "slow"]
-fn a_real_failure_ends_the_fault_and_is_named() {
+fn real_failure_aborts_drill_and_is_reported() {
     let mut staging = Staging::start();
     let drill = staging.drill(&STEP.replace("follower", "n1").replace("1s", "4m"));
-    let mut drill =
-        Owned(staging.command(&format!("{drill} --yes")).stdout(Stdio::piped()).spawn().expect("it starts"));
+    let mut drill = Owned(
+        staging.command(&format!("{drill} --yes")).stdout(Stdio::piped()).spawn().expect("the process should start"),
+    );
     until("the fault", || finish(&mut staging.command("status --context staging")).has(&["isolate n1"]).then_some(()));
     staging.0.kill(2);
     staging.expect("submit SET a 1 --context staging --timeout 1m", 0, &[]);
-    let report = std::io::read_to_string(drill.0.stdout.take().expect("it is piped")).expect("it is text");
+    let report = std::io::read_to_string(drill.0.stdout.take().expect("the stream should be piped"))
+        .expect("the output should be readable");
     assert!(report.starts_with("ABORTED") && report.contains("n2 failed") && !report.contains("advice"), "{report}");
 }
 
 #[test]
 #[ignore = "needs curl"]
-fn probes_judge_the_application_and_end_with_the_drill() {
+fn failing_probe_aborts_drill_and_probe_processes_exit() {
     if !require(&[Need::Program("curl")]) {
         return;
     }
     let staging = Staging::start();
-    let server = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("http://{}", server.local_addr().expect("it is bound"));
+    let server = TcpListener::bind("127.0.0.1:0").expect("the address should be free");
+    let url = format!("http://{}", server.local_addr().expect("the socket should be bound"));
     std::thread::spawn(move || {
         for mut stream in server.incoming().flatten() {
             let head: String =
@@ -116,7 +118,7 @@ fn probes_judge_the_application_and_end_with_the_drill() {
         6,
         &["abort_if `probe shop == failed`", "probe shop started failing 1 time"],
     );
-    let page = fs::read_to_string(staging.0.path("out/drill.html")).expect("there is a report");
+    let page = fs::read_to_string(staging.0.path("out/drill.html")).expect("the file should be readable");
     assert!(["probe shop is ok", "probe shop failed", "503"].iter().all(|text| page.contains(text)), "{page}");
     until("the probe's processes have ended", || with_word(&marker).is_empty().then_some(()));
 
@@ -130,35 +132,36 @@ fn probes_judge_the_application_and_end_with_the_drill() {
 
 #[test]
 #[ignore = "slow"]
-fn an_alert_that_cannot_run_or_never_clears_is_inconclusive() {
+fn broken_or_stuck_alert_makes_drill_inconclusive() {
     let staging = Staging::start();
-    for (code, why) in [(127, "could not run"), (1, "still reports an error")] {
+    for (code, reason) in [(127, "could not run"), (1, "still reports an error")] {
         let alert = format!("{STEP}[alert]\nrun = 'mkdir once{code} || exit {code}'\nwithin = '10s'");
-        staging.expect(staging.drill(&alert), 7, &[why]);
+        staging.expect(staging.drill(&alert), 7, &[reason]);
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn reports_are_readable_in_ci_whatever_the_text_of_the_drill() {
-    let directory = tempfile::tempdir().expect("a directory");
+fn reports_sanitize_drill_text_and_are_readable_in_ci() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
     let hostile = r#""::error::\u001b]2;x\u0007\n::warning::x \uFFFF""#;
     let text = format!("[drill]\nname = 'd'\nhypothesis = {hostile}\n{}note = {hostile}", STEP.replace("== 1", "== 0"));
-    fs::write(directory.path().join("d.toml"), text).expect("it is written");
+    fs::write(directory.path().join("d.toml"), text).expect("the file should be writable");
     let line = format!("umask 022; '{PROGRAM}' drill run d.toml --simulated --seed 1 --repeat 2 --report out 2>&1");
     let output = finish(Command::new("sh").args(["-c", &line]).current_dir(directory.path())).stdout;
     assert!(output.starts_with("running on a new cluster of 5 simulated nodes"), "{output}");
     assert!(!output.contains('\x1b') && !output.lines().any(|line| line.trim().starts_with("::")), "{output}");
-    let xml = fs::read_to_string(directory.path().join("out/junit.xml")).expect("there is a report");
+    let xml = fs::read_to_string(directory.path().join("out/junit.xml")).expect("the file should be readable");
     assert!(xml.contains("name=\"d (run 2)\"") && !xml.contains('\u{ffff}'), "{xml}");
     let mode = |name| fs::metadata(directory.path().join(name)).expect(name).permissions().mode() & 0o777;
     assert_eq!(["out", "out/junit.xml", "out/d.rtd"].map(mode), [0o755, 0o644, 0o600]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_state_machine_is_drilled_with_a_probe() {
-    let directory = tempfile::tempdir().expect("a directory");
-    let (token, file) = (directory.path().join("token"), directory.path().join("d.toml"));
+async fn drill_on_custom_state_machine_requires_probe() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    let token = directory.path().join("token");
+    let file = directory.path().join("d.toml");
     write_secret(&token, &format!("chaos ann {}\n", "5a".repeat(32)));
     let peers: Vec<_> = (1..).zip(free_ports(3)).map(|(id, port)| (id, format!("127.0.0.1:{port}"))).collect();
     let mut controls = Vec::new();
@@ -172,19 +175,20 @@ async fn another_state_machine_is_drilled_with_a_probe() {
             .token_file(&token)
             .start()
             .await
-            .expect("it starts");
+            .expect("startup should succeed");
         controls.push(server.control_address().to_string());
         tokio::spawn(server.run_until(std::future::pending()));
     }
     let probe = format!("after = ['probe app == ok']\n[probe.app]\nrun = '{PROGRAM} ctl wait leader'\ntimeout = '30s'");
-    for (more, code, text) in [("", 77, "use a [probe]"), (&probe, 0, "ok probe app == ok")] {
-        fs::write(&file, format!("[drill]\nname = 'd'\nhypothesis = 'h'\n{STEP}{more}")).expect("it is written");
+    for (probe_section, code, text) in [("", 77, "use a [probe]"), (&probe, 0, "ok probe app == ok")] {
+        fs::write(&file, format!("[drill]\nname = 'd'\nhypothesis = 'h'\n{STEP}{probe_section}"))
+            .expect("the file should be writable");
         let mut drill = Command::new(PROGRAM);
-        let ran = finish(
+        let output = finish(
             drill
                 .args(["drill", "run", "--yes", "--endpoints", &controls.join(","), "--token-file"])
                 .args([&token, &file]),
         );
-        assert!(ran.code == code && ran.has(&[text]) && !ran.has(&["linearizable"]), "{}", ran.text);
+        assert!(output.code == code && output.has(&[text]) && !output.has(&["linearizable"]), "{}", output.text);
     }
 }

@@ -1,4 +1,5 @@
-//! A node reports the real cause when the database fails in the background. strace makes the write of a table fail.
+//! A node reports the real cause when the database fails in the background. strace makes the write
+//! of a table fail.
 
 use std::process::{Command, Stdio};
 
@@ -6,16 +7,17 @@ use crate::support::nodes::{PROGRAM, free_ports};
 use crate::support::require::{Need, require};
 use crate::support::wait::until;
 
-/// The exit code and standard error of a node whose first table fails with `errno`.
+/// Runs a node until its first table write fails with `errno`. Returns the exit code and standard
+/// error.
 fn fail_first_table(errno: &str) -> (Option<i32>, String) {
-    let directory = tempfile::tempdir().expect("a directory");
-    let data = directory.path().canonicalize().expect("it exists").join("data");
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    let data = directory.path().canonicalize().expect("the path should exist").join("data");
     let [peer, control] = free_ports(2)
         .try_into()
         .map(|ports: [u16; 2]| ports.map(|port| format!("127.0.0.1:{port}")))
-        .expect("two ports");
+        .expect("the address should be free");
     let errors = directory.path().join("stderr");
-    // With -D the node itself is the child.
+    // With `-D`, the child process is the node rather than strace.
     let mut node = Command::new("strace")
         .args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", &format!("inject=write:error={errno}")])
         .args((0..8).flat_map(|table| ["-P".into(), data.join(format!("db/keyspaces/1/tables/{table}"))]))
@@ -23,22 +25,22 @@ fn fail_first_table(errno: &str) -> (Option<i32>, String) {
         .args(["--listen", &peer, "--control", &control, "--data-dir"])
         .arg(&data)
         .stdout(Stdio::null())
-        .stderr(std::fs::File::create(&errors).expect("a file of our own"))
+        .stderr(std::fs::File::create(&errors).expect("the file should be created"))
         .spawn()
-        .map(Killed)
-        .expect("strace starts");
+        .map(KillOnDrop)
+        .expect("the process should start");
     let status = until("the node stops", || {
         let mut load = Command::new(PROGRAM);
         load.args(["load", "--endpoints", &control, "--duration", "1s", "--value-size", "32768"]);
-        load.output().expect("it runs");
-        node.0.try_wait().expect("a process of our own")
+        load.output().expect("the command should run");
+        node.0.try_wait().expect("the process status should be available")
     });
-    (status.code(), std::fs::read_to_string(errors).expect("it is text"))
+    (status.code(), std::fs::read_to_string(errors).expect("the output should be readable"))
 }
 
-struct Killed(std::process::Child);
+struct KillOnDrop(std::process::Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
@@ -46,13 +48,13 @@ impl Drop for Killed {
 
 #[test]
 #[ignore = "needs strace"]
-fn a_failed_flush_ends_the_node_with_its_cause_and_exit_code() {
+fn failed_flush_stops_node_with_cause_and_exit_code() {
     if !require(&[Need::Strace]) {
         return;
     }
     for (errno, exit_code, cause) in [("ENOSPC", 75, "No space left on device"), ("EIO", 74, "Input/output error")] {
-        let (code, said) = fail_first_table(errno);
-        assert_eq!(code, Some(exit_code), "{said}");
-        assert!(said.contains(cause), "{said}");
+        let (code, stderr) = fail_first_table(errno);
+        assert_eq!(code, Some(exit_code), "{stderr}");
+        assert!(stderr.contains(cause), "{stderr}");
     }
 }

@@ -1,4 +1,4 @@
-//! The doors for other programs, through the real binary.
+//! Tests the machine-readable output of `raft-tui core` and `--trace` through the real binary.
 
 use std::fs;
 use std::io::Write;
@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::support::program::Program;
 use crate::support::trace_checker::Checker;
 
-/// Runs `raft-tui core` and gives the exit code, the answers and what it said on standard error.
+/// Runs `raft-tui core`, and returns its exit code, standard output and standard error.
 fn core(commands: &[u8]) -> (Option<i32>, String, String) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
         .arg("core")
@@ -18,29 +18,30 @@ fn core(commands: &[u8]) -> (Option<i32>, String, String) {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("it starts");
-    let mut input = child.stdin.take().expect("piped");
+        .expect("the process should start");
+    let mut input = child.stdin.take().expect("the stream should be piped");
     let commands = commands.to_vec();
-    // Answers fill the pipe before all commands are written.
+    // Write on another thread, because the output pipe fills up before all commands are written.
     let writer = std::thread::spawn(move || input.write_all(&commands));
-    let output = child.wait_with_output().expect("it ends");
-    writer.join().expect("it lives").expect("it reads to the end");
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("it is text");
+    let output = child.wait_with_output().expect("the process should exit");
+    writer.join().expect("the thread should not panic").expect("stdin should be open");
+    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the output should be UTF-8");
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
 
 #[test]
-fn the_sessions_are_what_the_program_answers() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/core");
+fn core_answers_match_golden_files() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/core");
     for (name, exit) in [("figure_7", 0), ("figure_8", 0), ("leader_change", 0), ("snapshot", 0), ("errors", 1)] {
-        let commands = fs::read(folder.join(format!("{name}.jsonl"))).expect("it is there");
-        let answers = fs::read_to_string(folder.join(format!("{name}.answers.jsonl"))).expect("it is there");
+        let commands = fs::read(dir.join(format!("{name}.jsonl"))).expect("the file should be readable");
+        let answers =
+            fs::read_to_string(dir.join(format!("{name}.answers.jsonl"))).expect("the file should be readable");
         assert_eq!(core(&commands), (Some(exit), answers, String::new()), "{name}");
     }
 }
 
 #[test]
-fn lines_that_cannot_be_read_are_answered_and_the_stream_goes_on() {
+fn core_reports_unreadable_lines_and_continues() {
     let mut commands = b"{\"cmd\":\"nodes\",\"n\":1}\n\xff\xfe\n".to_vec();
     commands.extend(std::iter::repeat_n(b'x', 3 << 20));
     commands.extend_from_slice(b"\n\n# nothing\n{\"cmd\":\"dump\",\"fields\":\"id\"}");
@@ -54,11 +55,13 @@ fn lines_that_cannot_be_read_are_answered_and_the_stream_goes_on() {
 
 #[test]
 #[ignore = "slow"]
-fn a_trace_of_a_cluster_that_is_crashed_and_cut_keeps_the_rules_of_raft() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (trace, log) = (folder.path().join("trace.jsonl"), folder.path().join("test.log"));
-    let path = |path: &Path| path.to_str().expect("text").to_owned();
-    let (trace_path, log) = (path(&trace), path(&log));
+fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let trace = dir.path().join("trace.jsonl");
+    let log = dir.path().join("test.log");
+    let path = |path: &Path| path.to_str().expect("the path should be UTF-8").to_owned();
+    let trace_path = path(&trace);
+    let log = path(&log);
     let mut program = Program::start(&[
         "--nodes",
         "3",
@@ -80,7 +83,7 @@ fn a_trace_of_a_cluster_that_is_crashed_and_cut_keeps_the_rules_of_raft() {
             program.good(&format!("submit SET k{} {written}", written % 5));
         }
         if round == 0 {
-            // A cut leader appends what it will have to take back.
+            // The isolated leader appends an entry that it must truncate later.
             program.good(&format!("isolate {leader}"));
             program.ask(&format!("submit via {leader} SET lost 1"));
             program.leader();
@@ -95,62 +98,69 @@ fn a_trace_of_a_cluster_that_is_crashed_and_cut_keeps_the_rules_of_raft() {
     }
     program.leader();
     program.good("submit SET end 1");
-    let ended = program.end();
-    assert!(matches!(ended.code(), Some(0 | 1)), "{ended:?}");
+    let status = program.end();
+    assert!(matches!(status.code(), Some(0 | 1)), "{status:?}");
 
     let mut checker = Checker::of(3);
-    let text = fs::read_to_string(&trace).expect("the trace is there");
-    // Lines of one node are in order; a message is sent by another before it arrives, though not always before in the file.
+    let text = fs::read_to_string(&trace).expect("the file should be readable");
+    // Only the events of one node are ordered, so a `recv` may precede its `send` in the file.
+    // Collect all sent messages before checking the received ones.
     for line in text.lines() {
         checker.line(line);
     }
     for line in text.lines().filter(|line| line.contains(r#""ev":"recv""#)) {
-        let line: Value = serde_json::from_str(line).expect("it is JSON");
-        let mut sent = checker.sent.get(line["m"]["id"].as_str().expect("an id")).cloned().expect("it was sent");
-        sent.as_object_mut().expect("an object").remove("cause");
+        let line: Value = serde_json::from_str(line).expect("the JSON should parse");
+        let mut sent = checker
+            .sent
+            .get(line["m"]["id"].as_str().expect("the field should be a string"))
+            .cloned()
+            .expect("a received message should have been sent");
+        sent.as_object_mut().expect("the message should be an object").remove("cause");
         assert_eq!(sent, line["m"]);
     }
-    let count = |ev: &str| checker.counts.get(ev).copied().unwrap_or(0);
+    let count = |event: &str| checker.counts.get(event).copied().unwrap_or(0);
     assert_eq!((count("boot"), count("crash"), count("stop"), count("gap")), (6, 3, 3, 0), "{:?}", checker.counts);
     assert!(count("apply") >= 3 * 60, "{:?}", checker.counts);
-    for ev in ["vote", "leader", "append", "durable", "commit", "snapshot", "compact", "send", "recv"] {
-        assert!(count(ev) > 0, "{ev}: {:?}", checker.counts);
+    for event in ["vote", "leader", "append", "durable", "commit", "snapshot", "compact", "send", "recv"] {
+        assert!(count(event) > 0, "{event}: {:?}", checker.counts);
     }
     assert!(checker.leaders.len() >= 4, "{:?}", checker.leaders);
-    is_judged(&trace, &text);
+    assert_trace_check_works(&trace, &text);
 }
 
-/// `raft-tui trace check` accepts the trace, not the same with another command in it, and nothing that is no trace.
-fn is_judged(trace: &Path, text: &str) {
+/// Asserts that `raft-tui trace check` accepts the trace, but rejects an altered command hash and a
+/// file that is not a trace.
+fn assert_trace_check_works(trace: &Path, text: &str) {
     let check = || {
-        let judged = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["trace", "check"]).arg(trace).output();
-        let judged = judged.expect("it runs");
-        (judged.status.code(), String::from_utf8(judged.stdout).expect("it is text"))
+        let output = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(["trace", "check"]).arg(trace).output();
+        let output = output.expect("the command should run");
+        (output.status.code(), String::from_utf8(output.stdout).expect("the output should be UTF-8"))
     };
-    let (exit, said) = check();
-    assert!(exit == Some(0) && said.starts_with("every rule was kept: 3 nodes, "), "{said}");
-    let apply = text.lines().rfind(|line| line.contains(r#""ev":"apply""#)).expect("it has commands");
-    let start = apply.split(r#""h":"#).next().expect("a line has a start");
+    let (exit, stdout) = check();
+    assert!(exit == Some(0) && stdout.starts_with("every rule was kept: 3 nodes, "), "{stdout}");
+    let apply =
+        text.lines().rfind(|line| line.contains(r#""ev":"apply""#)).expect("the trace should have an apply event");
+    let start = apply.split(r#""h":"#).next().expect("the text should not be empty");
     let wrong = format!(r#"{start}"h":"{}"}}"#, "0".repeat(32));
-    fs::write(trace, text.replace(apply, &wrong)).expect("it is written");
-    let (exit, said) = check();
-    assert!(exit == Some(70) && said.contains("state machine safety"), "{said}");
-    fs::write(trace, "nothing of the kind\n").expect("it is written");
+    fs::write(trace, text.replace(apply, &wrong)).expect("the file should be writable");
+    let (exit, stdout) = check();
+    assert!(exit == Some(70) && stdout.contains("state machine safety"), "{stdout}");
+    fs::write(trace, "nothing of the kind\n").expect("the file should be writable");
     assert_eq!(check().0, Some(65));
 }
 
 #[test]
-fn a_trace_that_cannot_be_written_is_told_and_one_without_messages_has_none() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn trace_reports_write_errors_and_omits_messages_by_default() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
     let run = |trace: &str| {
         let arguments = ["--nodes", "1", "--memory", "--pace", "real", "--plain", "--trace", trace];
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        command.args(arguments).env("TMPDIR", folder.path());
+        command.args(arguments).env("TMPDIR", dir.path());
         let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = piped.spawn().expect("it starts");
-        // One that refuses at once may have ended before it is written to.
-        let _ = child.stdin.take().expect("piped").write_all(b"wait leader\nsubmit SET a 1\n");
-        let output = child.wait_with_output().expect("it ends");
+        let mut child = piped.spawn().expect("the process should start");
+        // Ignore write errors, because the program may exit without reading its input.
+        let _ = child.stdin.take().expect("the stream should be piped").write_all(b"wait leader\nsubmit SET a 1\n");
+        let output = child.wait_with_output().expect("the process should exit");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     #[cfg(target_os = "linux")]
@@ -162,15 +172,15 @@ fn a_trace_that_cannot_be_written_is_told_and_one_without_messages_has_none() {
     let (code, err) = run("/nowhere/trace.jsonl");
     assert_eq!(code, Some(74), "{err}");
     assert!(err.starts_with("raft-tui: cannot write /nowhere/trace.jsonl (--trace): "), "{err}");
-    let trace = folder.path().join("trace.jsonl");
-    assert_eq!(run(trace.to_str().expect("text")), (Some(0), String::new()));
-    let text = fs::read_to_string(trace).expect("it is there");
+    let trace = dir.path().join("trace.jsonl");
+    assert_eq!(run(trace.to_str().expect("the path should be UTF-8")), (Some(0), String::new()));
+    let text = fs::read_to_string(trace).expect("the file should be readable");
     let name = |line: &str| {
-        let line: Value = serde_json::from_str(line).expect("it is JSON");
-        line["ev"].as_str().expect("what").to_owned()
+        let line: Value = serde_json::from_str(line).expect("the JSON should parse");
+        line["ev"].as_str().expect("the field should be a string").to_owned()
     };
     let names: Vec<_> = text.lines().map(name).collect();
-    // The leader's own entry, the client's session, and its command.
+    // The three entries are the leader's no-op, the session registration and the client's command.
     let entries = ["append", "durable", "commit", "apply"].repeat(3);
     assert_eq!(names, [&["boot", "vote", "leader"], entries.as_slice(), &["stop"]].concat());
 }

@@ -1,4 +1,4 @@
-//! A node is one process on one folder of one cluster: whoever else comes in its name is named, and loses nobody a write.
+//! Tests that duplicate, wiped and foreign nodes raise alarms and cause no data loss.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,19 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::members::{Member, alarm, ask, copy, free_port, node, status, write};
-use crate::support::trio::Cluster;
+use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
 #[test]
-fn a_folder_is_one_processs() {
+fn second_process_on_same_data_dir_is_refused() {
     let cluster = Cluster::start();
     let before = cluster.stand();
     let port = free_port();
     let second = Member { listen: port, control: free_port(), ..cluster.members[&2].clone() };
-    for more in [&[][..], &["--bootstrap"]] {
-        let (code, said) = second.end(more);
-        assert_eq!(code, Some(73), "{said}");
-        assert!(said.contains("in use"), "{said}");
+    for extra_args in [&[][..], &["--bootstrap"]] {
+        let (code, stderr) = second.end(extra_args);
+        assert_eq!(code, Some(73), "{stderr}");
+        assert!(stderr.contains("in use"), "{stderr}");
     }
     cluster.write("second");
     cluster.has(&["first", "second"]);
@@ -26,7 +26,7 @@ fn a_folder_is_one_processs() {
 }
 
 #[test]
-fn two_processes_on_copies_of_one_folder_are_named_and_lose_nothing() {
+fn duplicate_node_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     let copied = cluster.root.path().join("copy");
@@ -37,15 +37,15 @@ fn two_processes_on_copies_of_one_folder_are_named_and_lose_nothing() {
 
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
     let clone = clone.start();
-    for by in [1, 2] {
-        alarm(&cluster.controls()[..2], by, "two processes are running as n3 on copies of one data directory");
+    for reporter in [1, 2] {
+        alarm(&cluster.controls()[..2], reporter, "two processes are running as n3 on copies of one data directory");
     }
     cluster.is_warned("two processes are running as n3");
-    // Neither of them is heard: two are left of three, and go on.
+    // Both n3 processes are excluded, but n1 and n2 still form a majority.
     cluster.write("third");
     cluster.has(&["first", "second", "third"]);
 
-    // One of them ends for good, the other starts anew.
+    // Stop the duplicate, and restart the original n3.
     drop(clone);
     cluster.terminate(3);
     cluster.run(3);
@@ -59,7 +59,7 @@ fn two_processes_on_copies_of_one_folder_are_named_and_lose_nothing() {
 }
 
 #[test]
-fn a_copy_of_a_running_nodes_folder_is_named_and_loses_nothing() {
+fn copy_of_live_data_dir_raises_alarm_and_loses_no_writes() {
     let mut cluster = Cluster::start();
     let copied = cluster.root.path().join("copy");
     cluster.running[&3].signal(Signal::STOP);
@@ -70,8 +70,8 @@ fn a_copy_of_a_running_nodes_folder_is_named_and_loses_nothing() {
 
     let clone = Member { dir: copied, listen: free_port(), control: free_port(), ..cluster.members[&3].clone() };
     let mut clone = clone.start();
-    for by in [1, 2] {
-        alarm(&cluster.controls()[..2], by, "n3");
+    for reporter in [1, 2] {
+        alarm(&cluster.controls()[..2], reporter, "n3");
     }
     cluster.write("third");
     cluster.has(&["first", "second", "third"]);
@@ -84,10 +84,10 @@ fn a_copy_of_a_running_nodes_folder_is_named_and_loses_nothing() {
     cluster.has(&["first", "second", "third", "fourth"]);
 }
 
-/// Its peers remember that they have met a later start, also when they have been away themselves.
+/// Peers persist the latest epoch of each node, so they detect an old copy even after a restart.
 #[test]
 #[ignore = "slow"]
-fn a_node_on_a_restored_folder_does_not_vote_away_what_it_had_acknowledged() {
+fn node_restored_from_old_copy_cannot_form_majority() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     let backup = cluster.root.path().join("backup");
@@ -98,8 +98,8 @@ fn a_node_on_a_restored_folder_does_not_vote_away_what_it_had_acknowledged() {
     cluster.write("second");
     cluster.terminate(1);
     cluster.terminate(3);
-    std::fs::rename(&backup, cluster.root.path().join("restored")).expect("a folder of our own");
-    cluster.members.get_mut(&3).expect("n3").dir = cluster.root.path().join("restored");
+    std::fs::rename(&backup, cluster.root.path().join("restored")).expect("the rename should succeed");
+    cluster.members.get_mut(&3).expect("the node should exist").dir = cluster.root.path().join("restored");
     cluster.run(2);
     for _ in 0..2 {
         cluster.run(3);
@@ -115,26 +115,26 @@ fn a_node_on_a_restored_folder_does_not_vote_away_what_it_had_acknowledged() {
 
 #[test]
 #[ignore = "slow"]
-fn a_wiped_node_does_not_come_back_unless_told_to_and_then_is_not_believed() {
+fn wiped_node_is_refused_even_with_bootstrap_flag() {
     let mut cluster = Cluster::start();
     cluster.terminate(3);
     cluster.write("second");
     let before = cluster.stand();
-    std::fs::remove_dir_all(&cluster.members[&3].dir).expect("a folder of our own");
-    for made in [false, true] {
-        if made {
-            std::fs::create_dir(&cluster.members[&3].dir).expect("a folder of our own");
+    std::fs::remove_dir_all(&cluster.members[&3].dir).expect("the directory should be removed");
+    for dir_exists in [false, true] {
+        if dir_exists {
+            std::fs::create_dir(&cluster.members[&3].dir).expect("the directory should be created");
         }
-        let (code, said) = cluster.members[&3].end(&[]);
-        assert_eq!(code, Some(76), "{said}");
-        assert!(said.contains("--bootstrap") && said.contains("must not rejoin"), "{said}");
+        let (code, stderr) = cluster.members[&3].end(&[]);
+        assert_eq!(code, Some(76), "{stderr}");
+        assert!(stderr.contains("--bootstrap") && stderr.contains("must not rejoin"), "{stderr}");
     }
-    std::fs::remove_dir_all(&cluster.members[&3].dir).expect("a folder of our own");
+    std::fs::remove_dir_all(&cluster.members[&3].dir).expect("the directory should be removed");
 
-    // Somebody says --bootstrap all the same.
+    // Start the wiped node with `--bootstrap`, against the advice of the error message.
     cluster.run(3);
-    for by in [1, 2] {
-        let text = alarm(&cluster.controls()[..2], by, "has a different store than before");
+    for reporter in [1, 2] {
+        let text = alarm(&cluster.controls()[..2], reporter, "has a different store than before");
         assert!(text.starts_with("n3 at ") && text.contains("its disk was wiped"), "{text}");
     }
     alarm(&[cluster.control(3)], 3, "has a different store on record for this node");
@@ -142,22 +142,22 @@ fn a_wiped_node_does_not_come_back_unless_told_to_and_then_is_not_believed() {
     cluster.write("third");
     cluster.has(&["first", "second", "third"]);
     let after = status(&cluster.controls());
-    // What is not sent to whoever came instead is told.
+    // The status includes counters for sent and dropped messages.
     let one = node(&after, 1);
     assert!(one["bytes"]["by_peer"]["n2"]["sent"].as_u64() > Some(0), "{one}");
     assert!(one["dropped"]["by_reason"]["rule"] == 0 && one["listener"]["malformed"].is_u64(), "{one}");
     assert_eq!((after["cluster"]["leader"].clone(), after["cluster"]["term"].clone()), before);
 
-    // Nor does it vote: with it alone the last of the others gets nowhere.
+    // The wiped node does not vote, so n1 cannot win an election without n2.
     cluster.running.remove(&2);
     let left = [cluster.control(1), cluster.control(3)];
-    let gone = until("nobody leads", || {
+    let leaderless = until("the leader to step down", || {
         let status = status(&left);
         (node(&status, 1)["role"] != "leader" && node(&status, 1)["role"].is_string()).then_some(status)
     });
-    let term = node(&gone, 1)["term"].clone();
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(3) {
+    let term = node(&leaderless, 1)["term"].clone();
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(3) {
         let status = status(&left);
         for id in [1, 3] {
             assert_ne!(node(&status, id)["role"], "leader", "{status}");
@@ -172,30 +172,31 @@ fn a_wiped_node_does_not_come_back_unless_told_to_and_then_is_not_believed() {
 }
 
 #[test]
-fn a_node_of_another_cluster_is_refused_and_named() {
+fn node_of_other_cluster_is_refused_with_alarm() {
     let mut cluster = Cluster::still();
-    let stranger = Member { cluster: Some("0c"), ..cluster.members[&3].clone() }.start();
+    let foreign_node = Member { cluster: Some("0c"), ..cluster.members[&3].clone() }.start();
     cluster.run(1);
     cluster.run(2);
     let ours = [cluster.control(1), cluster.control(2)];
     write(&ours, "first", "first");
-    for by in [1, 2] {
-        let text = alarm(&cluster.controls()[..2], by, "belongs to another cluster");
+    for reporter in [1, 2] {
+        let text = alarm(&cluster.controls()[..2], reporter, "belongs to another cluster");
         assert!(text.contains("n3 at 127.0.0.1:"), "{text}");
     }
     alarm(&[cluster.control(3)], 3, "belongs to another cluster");
     let theirs = status(&[cluster.control(3)]);
     assert_eq!((&node(&theirs, 3)["applied"], &node(&theirs, 3)["leader"]), (&Value::from(0), &Value::Null));
     write(&ours, "second", "second");
-    drop(stranger);
+    drop(foreign_node);
     cluster.has(&["first", "second"]);
 }
 
 #[test]
-fn swapped_addresses_are_named() {
+fn swapped_peer_addresses_raise_alarms() {
     let mut cluster = Cluster::still();
-    let (second, third) = (cluster.members[&2].listen, cluster.members[&3].listen);
-    cluster.members.get_mut(&1).expect("n1").peers.extend([(2, third), (3, second)]);
+    let second = cluster.members[&2].listen;
+    let third = cluster.members[&3].listen;
+    cluster.members.get_mut(&1).expect("the node should exist").peers.extend([(2, third), (3, second)]);
     for id in 1..=3 {
         cluster.run(id);
     }
@@ -205,14 +206,14 @@ fn swapped_addresses_are_named() {
     alarm(&controls, 1, &format!("n2 is at 127.0.0.1:{second}, where n3 is expected"));
     cluster.is_warned("is expected: check --peers");
     cluster.has(&["first"]);
-    // n1 reaches both at the addresses that they told it, so it can stand in for either.
+    // n1 uses the addresses that its peers advertised, so it can form a majority with either peer.
     cluster.terminate(2);
     cluster.write("second");
 }
 
-/// Addresses are settings, the store says whose it is: the cluster's number is that of its first start.
+/// The cluster id is stored at the first start, so later address changes do not affect it.
 #[test]
-fn members_move_to_other_addresses_one_after_the_other() {
+fn address_change_with_rolling_restart_keeps_data() {
     let mut cluster = Cluster::still();
     for member in cluster.members.values_mut() {
         member.cluster = None;
@@ -223,9 +224,9 @@ fn members_move_to_other_addresses_one_after_the_other() {
     cluster.write("first");
     cluster.settled();
     let port = free_port();
-    cluster.members.get_mut(&3).expect("n3").listen = port;
+    cluster.members.get_mut(&3).expect("the node should exist").listen = port;
     for id in [3, 1, 2] {
-        cluster.members.get_mut(&id).expect("one of three").peers.insert(3, port);
+        cluster.members.get_mut(&id).expect("the node should exist").peers.insert(3, port);
         cluster.terminate(id);
         cluster.run(id);
         cluster.write(&format!("moved{id}"));
@@ -233,15 +234,16 @@ fn members_move_to_other_addresses_one_after_the_other() {
     cluster.settled();
     cluster.has(&["first", "moved3", "moved1", "moved2"]);
     cluster.terminate(3);
-    let (code, said) = cluster.members[&3].end(&["--cluster", "another"]);
-    assert!(code == Some(76) && said.contains("does not belong to cluster another"), "{said}");
+    let (code, stderr) = cluster.members[&3].end(&["--cluster", "another"]);
+    assert!(code == Some(76) && stderr.contains("does not belong to cluster another"), "{stderr}");
 }
 
-/// With a list of its own a node would count a majority of its own, and lead beside the others' leader.
+/// A node with a different member list would compute a different majority, and could become a
+/// second leader.
 #[test]
-fn a_node_starts_only_with_the_members_of_its_first_start() {
+fn node_refuses_peer_list_with_different_members() {
     let mut cluster = Cluster::still();
-    cluster.members.get_mut(&1).expect("n1").cluster = None;
+    cluster.members.get_mut(&1).expect("the node should exist").cluster = None;
     cluster.run(1);
     let control = cluster.control(1);
     until("it runs", || (node(&status(&[control]), 1)["run_state"] == "running").then_some(()));
@@ -249,8 +251,8 @@ fn a_node_starts_only_with_the_members_of_its_first_start() {
     let n1 = &cluster.members[&1];
     for ids in [&[1][..], &[1, 2], &[1, 2, 3, 4], &[1, 2, 4]] {
         let peers = ids.iter().map(|id| (*id, free_port())).collect();
-        let (code, said) = Member { peers, ..n1.clone() }.end(&["--bootstrap"]);
-        assert_eq!(code, Some(78), "{said}");
-        assert!(said.contains("n1, n2, n3") && said.contains("--peers"), "{said}");
+        let (code, stderr) = Member { peers, ..n1.clone() }.end(&["--bootstrap"]);
+        assert_eq!(code, Some(78), "{stderr}");
+        assert!(stderr.contains("n1, n2, n3") && stderr.contains("--peers"), "{stderr}");
     }
 }

@@ -1,5 +1,5 @@
-//! An idle cluster is looked at once a second, and nothing that happens to it is missed. Its nodes wake for little else than
-//! heartbeats.
+//! Tests that an idle cluster causes few wakeups, and that a console that polls it only once a
+//! second still notices changes.
 
 use std::sync::Arc;
 
@@ -15,9 +15,10 @@ use crate::support::wait::TIMEOUT;
 
 /// Waits for three views in a row that are about a second apart, and that all have fresh reports.
 async fn until_idle(cluster: &mut Driven) {
-    let (began, mut in_a_row) = (std::time::Instant::now(), 0);
+    let started = std::time::Instant::now();
+    let mut in_a_row = 0;
     while in_a_row < 3 {
-        assert!(began.elapsed() < TIMEOUT, "never idle: {}", insight::summary(&cluster.view()));
+        assert!(started.elapsed() < TIMEOUT, "never idle: {}", insight::summary(&cluster.view()));
         let last = cluster.view();
         let next = cluster.until("another view", |view| view.version > last.version).await;
         let is_rare = next.version == last.version + 1 && next.real_us > last.real_us + 700_000;
@@ -28,25 +29,26 @@ async fn until_idle(cluster: &mut Driven) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn an_idle_cluster_takes_operations_and_replaces_a_leader_that_hangs() {
+async fn idle_cluster_accepts_writes_and_replaces_hung_leader() {
     let nodes = Nodes::start(3, &["--election-timeout", "1s"]);
-    let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
+    let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");
     let token = Some(Arc::new(tokens.holders()[0].token.clone()));
     let spec = AttachSpec { token, access: Access::Chaos, ..AttachSpec::new(Arc::new(Tcp), vec![nodes.control(1)]) };
-    let mut cluster = Driven::over(attach(spec).await.expect("it answers"));
+    let mut cluster = Driven::over(attach(spec).await.expect("the connection should succeed"));
     until_idle(&mut cluster).await;
     cluster.all_good(&["arm drill 10m test", "submit SET a 1", "wait converged"]).await;
     until_idle(&mut cluster).await;
-    let led = cluster.until("a leader", |view| view.leader().is_some()).await.leader().expect("one leads").id;
-    nodes.pause(led.0);
-    cluster.until("another leader", |view| view.leader().is_some_and(|leader| leader.id != led)).await;
+    let old_leader =
+        cluster.until("a leader", |view| view.leader().is_some()).await.leader().expect("there should be a leader").id;
+    nodes.pause(old_leader.0);
+    cluster.until("another leader", |view| view.leader().is_some_and(|leader| leader.id != old_leader)).await;
     assert_eq!(cluster.value("read a").await, "1");
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs strace"]
-fn idle_nodes_wake_for_little_else_than_heartbeats() {
+fn idle_nodes_rarely_wake_except_for_heartbeats() {
     use crate::support::{
         require::{Need, require},
         wait::until,
@@ -55,16 +57,17 @@ fn idle_nodes_wake_for_little_else_than_heartbeats() {
         return;
     }
     let nodes = Nodes::start_with(3, &["--election-timeout", "2s"], true);
-    // Its leader keeps the answer for two minutes, which is longer than this test waits.
+    // The leader caches this write's reply for two minutes, so the cache stays in use during the
+    // test.
     until("a client has written and left", || {
-        let written = nodes.command("submit").arg("SET a 1").output().expect("it starts");
+        let written = nodes.command("submit").arg("SET a 1").output().expect("the command should run");
         written.status.success().then_some(())
     });
     let is_quiet = |id| {
         let calls = std::fs::read_to_string(nodes.path(&format!("n{id}.calls"))).unwrap_or_default();
         let newest: Vec<_> = calls.lines().rev().take(600).collect();
         let writes = newest.iter().filter(|call| call.contains(" writev(")).count();
-        // One of tokio's timers has ended the wait.
+        // A blocking epoll call that returns 0 was woken by a tokio timer.
         let is_timeout = |call: &&&str| call.contains("epoll_") && call.ends_with("= 0") && !call.contains(", 0)");
         writes >= 100 && newest.iter().filter(is_timeout).count() * 15 < writes
     };

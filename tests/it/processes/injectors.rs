@@ -1,39 +1,39 @@
-//! Each injector does what a drill can prove; where it does nothing, the drill never counts as survived.
+//! Tests that a drill verifies each injected fault, and never passes if the fault had no effect.
 //!
-//! `docs/reference/drill-files.md` has the faults. The bugs I01 to I08 of the museum switch their injectors off.
+//! `docs/reference/drill-files.md` lists the faults. The mutants in `INJECTORS` disable them.
 
 use std::path::Path;
 use std::process::Command;
 
-/// The verdict of a drill with these faults on a new cluster, by the binary.
-fn verdict(folder: &Path, faults: &[&str], more: &[&str], variant: Option<&str>) -> (String, String) {
+/// Runs a drill with `faults` on a new cluster, and returns the verdict and the output.
+fn verdict(dir: &Path, faults: &[&str], extra_args: &[&str], mutant: Option<&str>) -> (String, String) {
     let all: Vec<_> = faults.iter().map(|fault| format!("\"{fault}\"")).collect();
     let text = format!(
         "[drill]\nname = \"injector\"\nhypothesis = \"it is in force\"\nmax_faults = 2\n[baseline]\nfor = \"500ms\"\n\
          [[step]]\nfault = [{}]\nttl = \"4s\"\nexpect = [\"leaders == 1 within 4s\"]\n",
         all.join(", ")
     );
-    let file = folder.join("injector.toml");
-    std::fs::write(&file, text).expect("it is written");
+    let file = dir.join("injector.toml");
+    std::fs::write(&file, text).expect("the file should be writable");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    command.args(["drill", "run"]).arg(&file).args(["-n", "3", "-o", "json"]).args(more);
-    if let Some(variant) = variant {
-        command.env("RAFT_TUI_VARIANT", variant);
+    command.args(["drill", "run"]).arg(&file).args(["-n", "3", "-o", "json"]).args(extra_args);
+    if let Some(mutant) = mutant {
+        command.env("RAFT_TUI_VARIANT", mutant);
     }
-    let ended = command.output().expect("it starts");
-    let said = format!("{}{}", String::from_utf8_lossy(&ended.stderr), String::from_utf8_lossy(&ended.stdout));
+    let output = command.output().expect("the command should run");
+    let printed = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
     let report: serde_json::Value =
-        serde_json::from_slice(&ended.stdout).unwrap_or_else(|_| panic!("{faults:?}: {said}"));
-    (report["verdict"].as_str().unwrap_or_default().to_owned(), said)
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{faults:?}: {printed}"));
+    (report["verdict"].as_str().unwrap_or_default().to_owned(), printed)
 }
 
-fn is_proved(faults: &[&str]) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (verdict, said) = verdict(folder.path(), faults, &["--simulated", "--seed", "5"], None);
-    assert_eq!(verdict, "held", "{faults:?}: {said}");
+fn assert_verified(faults: &[&str]) {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let (verdict, printed) = verdict(dir.path(), faults, &["--simulated", "--seed", "5"], None);
+    assert_eq!(verdict, "held", "{faults:?}: {printed}");
 }
 
-/// Injectors by their bug, with all faults that each puts in force.
+/// The mutants that disable a fault injector, each with the faults that it affects.
 #[cfg(feature = "mutants")]
 const INJECTORS: &[(&str, &[&[&str]])] = &[
     ("skip_crash", &[&["crash follower"]]),
@@ -58,78 +58,79 @@ const INJECTORS: &[(&str, &[&[&str]])] = &[
 ];
 
 #[test]
-fn crashes_are_proved() {
-    is_proved(&["crash follower"]);
+fn drill_verifies_crash() {
+    assert_verified(&["crash follower"]);
 }
 
 #[test]
-fn pauses_are_proved() {
-    is_proved(&["pause follower"]);
+fn drill_verifies_pause() {
+    assert_verified(&["pause follower"]);
 }
 
 #[test]
-fn links_are_proved() {
-    is_proved(&["isolate follower"]);
+fn drill_verifies_link_fault() {
+    assert_verified(&["isolate follower"]);
 }
 
 #[test]
-fn disks_are_proved() {
-    is_proved(&["fill-disk follower"]);
+fn drill_verifies_disk_fault() {
+    assert_verified(&["fill-disk follower"]);
 }
 
 #[test]
-fn failed_writes_are_proved() {
-    is_proved(&["fail-disk follower"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn clocks_are_proved() {
-    is_proved(&["skew-clock follower 2"]);
+fn drill_verifies_write_failure() {
+    assert_verified(&["fail-disk follower"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn flipped_bytes_are_proved() {
-    is_proved(&["crash follower", "flip-byte follower log"]);
+fn drill_verifies_clock_skew() {
+    assert_verified(&["skew-clock follower 2"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn overloads_are_proved() {
-    is_proved(&["overload 4x"]);
+fn drill_verifies_flipped_byte() {
+    assert_verified(&["crash follower", "flip-byte follower log"]);
 }
 
-/// `INJECTOR_SEEDS=20` tries each of them so often.
+#[test]
+#[ignore = "slow"]
+fn drill_verifies_overload() {
+    assert_verified(&["overload 4x"]);
+}
+
+/// `INJECTOR_SEEDS` sets the number of seeds that are tried for each fault.
 #[cfg(feature = "mutants")]
 #[test]
 #[ignore = "slow"]
-fn a_fault_whose_injector_does_nothing_is_never_survived() {
-    let seeds = std::env::var("INJECTOR_SEEDS").map_or(1, |seeds| seeds.parse().expect("it is a number"));
-    let folder = tempfile::tempdir().expect("a folder");
-    for (variant, faults) in INJECTORS.iter().flat_map(|(variant, all)| all.iter().map(move |faults| (variant, faults)))
-    {
+fn disabled_injector_makes_simulated_drill_inconclusive() {
+    let seeds = std::env::var("INJECTOR_SEEDS").map_or(1, |seeds| seeds.parse().expect("the number should parse"));
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    for (mutant, faults) in INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults))) {
         for seed in 1..=seeds {
             let seed = format!("{seed}");
-            let (verdict, said) = verdict(folder.path(), faults, &["--simulated", "--seed", &seed], Some(variant));
+            let (verdict, printed) = verdict(dir.path(), faults, &["--simulated", "--seed", &seed], Some(mutant));
             assert!(
-                verdict == "inconclusive" && said.contains("could not be verified"),
-                "{variant} {faults:?}, seed {seed}: {said}"
+                verdict == "inconclusive" && printed.contains("could not be verified"),
+                "{mutant} {faults:?}, seed {seed}: {printed}"
             );
         }
-        println!("{variant} {faults:?}: inconclusive, {seeds} of {seeds} simulated");
+        println!("{mutant} {faults:?}: inconclusive, {seeds} of {seeds} simulated");
     }
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 #[ignore = "takes minutes; runs nightly"]
-fn nor_is_it_on_processes() {
-    let folder = tempfile::tempdir().expect("a folder");
-    for (variant, faults) in INJECTORS.iter().flat_map(|(variant, all)| all.iter().map(move |faults| (variant, faults)))
-    {
-        let (verdict, said) = verdict(folder.path(), faults, &["--processes"], Some(variant));
-        assert!(verdict == "inconclusive" && said.contains("could not be verified"), "{variant} {faults:?}: {said}");
-        println!("{variant} {faults:?}: inconclusive on processes");
+fn disabled_injector_makes_process_drill_inconclusive() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    for (mutant, faults) in INJECTORS.iter().flat_map(|(mutant, all)| all.iter().map(move |faults| (mutant, faults))) {
+        let (verdict, printed) = verdict(dir.path(), faults, &["--processes"], Some(mutant));
+        assert!(
+            verdict == "inconclusive" && printed.contains("could not be verified"),
+            "{mutant} {faults:?}: {printed}"
+        );
+        println!("{mutant} {faults:?}: inconclusive on processes");
     }
 }

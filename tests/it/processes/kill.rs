@@ -1,20 +1,20 @@
-//! SIGKILL in the middle of load, again and again, on one data folder: nothing that was answered is lost.
+//! Tests that repeated SIGKILLs under load lose no acknowledged write.
 
 use crate::support::program::{Acknowledged, Program};
 use crate::support::sweep::sweep;
 
-/// The least number of acknowledged writes between two kills.
+/// The minimum number of acknowledged writes between two kills.
 const WRITES_PER_KILL: u64 = 250;
-/// Keys that are written in turn.
+/// The number of keys, which are written in rotation.
 const KEYS: u64 = 50;
 
 #[test]
 fn acknowledged_writes_survive_repeated_kills() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let data = folder.path().join("data");
-    let data = data.to_str().expect("a path is text");
-    let log = folder.path().join("kill.log");
-    let log = log.to_str().expect("a path is text");
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let data = dir.path().join("data");
+    let data = data.to_str().expect("the path should be UTF-8");
+    let log = dir.path().join("kill.log");
+    let log = log.to_str().expect("the path should be UTF-8");
     let arguments = ["--pace", "real", "--nodes", "3", "--data-dir", data, "--log-file", log];
     let mut acknowledged = Acknowledged::default();
     let mut next = 0_u64;
@@ -22,22 +22,23 @@ fn acknowledged_writes_survive_repeated_kills() {
         let mut program = Program::start(&arguments);
         program.good("wait leader");
         acknowledged.check(&mut program, &format!("kill {kills}"));
-        // So many that the kill is always in the middle of them.
-        let wanted = WRITES_PER_KILL + 20 * kills % 97;
+        // Vary the number of writes per round, and keep more in flight so that the kill interrupts
+        // some.
+        let target = WRITES_PER_KILL + 20 * kills % 97;
         let before = acknowledged.writes;
         let first = next;
-        let ahead = 64;
-        while acknowledged.writes - before < wanted {
-            while next - first < (acknowledged.writes - before) + ahead {
+        let in_flight = 64;
+        while acknowledged.writes - before < target {
+            while next - first < (acknowledged.writes - before) + in_flight {
                 assert!(program.write(&format!("submit SET k{} {next}", next % KEYS)));
                 next += 1;
             }
-            let answer = program.answer().expect("it lives");
+            let answer = program.answer().expect("the program should answer");
             acknowledged.note(&answer);
         }
-        let heard_before = program.heard.len();
-        for line in &program.kill()[heard_before..] {
-            // The kill may have cut a line.
+        let lines_before = program.heard.len();
+        for line in &program.kill()[lines_before..] {
+            // The kill may have truncated the last line.
             if let Ok(answer) = serde_json::from_str(line) {
                 acknowledged.note(&answer);
             }

@@ -1,4 +1,4 @@
-//! `examples/lock_service.rs` as three processes.
+//! Runs `examples/lock_service.rs` as three processes.
 
 use crate::support::command::Owned;
 use crate::support::http;
@@ -8,8 +8,10 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 #[test]
-fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
-    let (shell, program, ports) = (Shell::new(), super::three_processes::example("lock_service"), free_ports(9));
+fn lock_service_grows_to_three_nodes_and_survives_leader_crash() {
+    let shell = Shell::new();
+    let program = super::three_processes::example("lock_service");
+    let ports = free_ports(9);
     let [http, peer, control] = [0, 3, 6].map(|first| {
         let ports = &ports;
         move |id: usize| format!("127.0.0.1:{}", ports[first + id - 1])
@@ -27,10 +29,10 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
     };
 
     shell.ok(&format!("{} init", line(1)));
-    let mut nodes = vec![Some(Owned(shell.command(&line(1)).spawn().expect("it starts")))];
+    let mut nodes = vec![Some(Owned(shell.command(&line(1)).spawn().expect("the process should start")))];
     let held = expect(1, "PUT", "/locks/backup/a/3600", "200");
     for id in [2, 3] {
-        nodes.push(Some(Owned(shell.command(&line(id)).spawn().expect("it starts"))));
+        nodes.push(Some(Owned(shell.command(&line(id)).spawn().expect("the process should start"))));
         expect(id, "GET", "/leader", "false 200");
         expect(1, "PUT", &format!("/members/{id}/{}", peer(id)), "200");
     }
@@ -50,7 +52,8 @@ fn it_grows_to_three_nodes_survives_its_leader_and_shows_on_the_console() {
     let terminal = Terminal::start(120, 40, &["attach", &control(follower)]);
     terminal.until("a leader and a lost node", |screen| screen.contains("leads t") && screen.contains("2 of 3 up"));
 
-    // The founder lists only itself, so only the calls of the later members reveal the cluster.
+    // n1's peer list has no other nodes. After a wipe, n1 can only detect the existing cluster when
+    // the other members connect to it.
     nodes[0] = None;
     shell.expect(&format!("rm -r n1; {} init", line(1)), 1, &["was founded before"]);
     nodes.clear();

@@ -1,75 +1,75 @@
-//! Members that come and go while the others run.
+//! Tests adding and removing members of a running cluster.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
+use crate::support::capture;
 use crate::support::nodes::Nodes as Cluster;
 use crate::support::processes::Nodes;
 use crate::support::program::Program;
-use crate::support::quiet;
 use crate::support::wait::eventually;
 
-/// A node that is not one of the first, killed when it is dropped.
-struct Newcomer {
+/// A node process that the test starts separately from the initial cluster. It is killed on drop.
+struct ExtraNode {
     child: Child,
-    /// The first line on its standard output.
-    says: String,
+    /// The first line of the node's standard output.
+    first_line: String,
 }
 
-impl Newcomer {
+impl ExtraNode {
     fn start(command: &mut Command) -> Self {
-        let mut child = quiet::spawn(command.stdout(Stdio::piped()));
-        let mut says = String::new();
-        let output = child.stdout.take().expect("it is piped");
-        BufReader::new(output).read_line(&mut says).expect("it is text");
-        Self { child, says }
+        let mut child = capture::spawn(command.stdout(Stdio::piped()));
+        let mut first_line = String::new();
+        let output = child.stdout.take().expect("the stream should be piped");
+        BufReader::new(output).read_line(&mut first_line).expect("the output should be readable");
+        Self { child, first_line }
     }
 
-    /// Starts it again when it is a member: it has nothing to say.
-    fn again(command: &mut Command) -> Self {
-        Self { child: quiet::spawn(command), says: String::new() }
+    /// Starts a node that is already a member, and therefore prints no instructions for joining.
+    fn restart(command: &mut Command) -> Self {
+        Self { child: capture::spawn(command), first_line: String::new() }
     }
 }
 
-impl Drop for Newcomer {
+impl Drop for ExtraNode {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-fn node(nodes: &Nodes, id: u64, folder: &str, more: &[&str]) -> Command {
+fn node(nodes: &Nodes, id: u64, data_dir: &str, extra_args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     command.args(["node", "--id", &id.to_string()]);
-    for flag in ["--listen", "--control"].into_iter().filter(|flag| !more.contains(flag)) {
+    for flag in ["--listen", "--control"].into_iter().filter(|flag| !extra_args.contains(flag)) {
         command.args([flag, "127.0.0.1:0"]);
     }
-    command.arg("--data-dir").arg(nodes.path(folder)).args(more).stdin(Stdio::null());
+    command.arg("--data-dir").arg(nodes.path(data_dir)).args(extra_args).stdin(Stdio::null());
     command
 }
 
 #[test]
-fn a_new_node_joins_once_and_waits_to_be_added() {
+fn new_node_joins_once_and_waits_to_be_added() {
     let nodes = Nodes::start(3, false);
     let join = format!("{}, {}", nodes.peer_address(3), nodes.peer_address(1));
     let refused = |command: &mut Command| {
-        let output = command.output().expect("it runs");
+        let output = command.output().expect("the command should run");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
-    let (code, why) = refused(&mut node(&nodes, 2, "wiped", &["--join", &join]));
-    assert!(code == Some(78) && why.contains("a new node needs an id that was never used"), "{code:?}: {why}");
-    let (code, why) = refused(&mut node(&nodes, 4, "n4", &["--join", &join, "--cluster", "other"]));
-    assert!(code == Some(78) && why.contains("check --join and --cluster"), "{code:?}: {why}");
-    let first = Newcomer::start(&mut node(&nodes, 4, "n4", &["--join", &join]));
-    assert!(first.says.contains("run `member add n4 127.0.0.1:"), "{}", first.says);
+    let (code, stderr) = refused(&mut node(&nodes, 2, "wiped", &["--join", &join]));
+    assert!(code == Some(78) && stderr.contains("a new node needs an id that was never used"), "{code:?}: {stderr}");
+    let (code, stderr) = refused(&mut node(&nodes, 4, "n4", &["--join", &join, "--cluster", "other"]));
+    assert!(code == Some(78) && stderr.contains("check --join and --cluster"), "{code:?}: {stderr}");
+    let first = ExtraNode::start(&mut node(&nodes, 4, "n4", &["--join", &join]));
+    assert!(first.first_line.contains("run `member add n4 127.0.0.1:"), "{}", first.first_line);
     drop(first);
-    // Its folder knows all that it needs.
-    let second = Newcomer::start(&mut node(&nodes, 4, "n4", &[]));
-    assert!(second.says.contains("run `member add n4 127.0.0.1:"), "{}", second.says);
+    // A restart needs no `--join`, because the data directory records the cluster.
+    let second = ExtraNode::start(&mut node(&nodes, 4, "n4", &[]));
+    assert!(second.first_line.contains("run `member add n4 127.0.0.1:"), "{}", second.first_line);
 }
 
-/// A console of the cluster, which may do everything but harm.
+/// Attaches a console that may write and change members, but not inject faults.
 fn console(nodes: &Nodes) -> Program {
     let mut attach = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     let mut console = Program::spawn(attach.args(["attach", "--json", &nodes.address(1), &nodes.address(3)]));
@@ -78,90 +78,97 @@ fn console(nodes: &Nodes) -> Program {
 }
 
 #[test]
-fn a_node_is_added_another_removed_and_all_are_started_again() {
+fn membership_changes_survive_full_restart() {
     let mut nodes = Nodes::start(3, false);
     let join = nodes.peer_address(1);
-    let newcomer = Newcomer::start(&mut node(&nodes, 4, "n4", &["--join", &join]));
-    let address = newcomer.says.split("member add n4 ").nth(1).and_then(|rest| rest.split('`').next());
-    let address = address.expect("it says where it is").to_owned();
+    let newcomer = ExtraNode::start(&mut node(&nodes, 4, "n4", &["--join", &join]));
+    let address = newcomer.first_line.split("member add n4 ").nth(1).and_then(|rest| rest.split('`').next());
+    let address = address.expect("the output should include the address").to_owned();
     let mut console = console(&nodes);
     console.good("wait leader");
     console.good("submit SET k before");
     console.good(&format!("member add n4 {address}"));
     console.good("member remove n2");
-    // It says so, and cannot come back.
+    // The removed node exits, and refuses to start again.
     assert_eq!(nodes.wait_end(2), Some(76));
-    let output = node(&nodes, 2, "n2", &["--peers", &format!("2={join}")]).output().expect("it runs");
-    let why = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(76) && why.contains("n2 was removed from its cluster"), "{why}");
+    let output = node(&nodes, 2, "n2", &["--peers", &format!("2={join}")]).output().expect("the command should run");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(76) && stderr.contains("n2 was removed from its cluster"), "{stderr}");
     for id in [1, 3] {
         nodes.kill(id);
     }
     drop(newcomer);
-    // The others find each other again: n3 with the members of now, n4 without any, n1 with those of its first start.
-    let (first, third, control) = (nodes.peer_address(1), nodes.peer_address(3), nodes.address(3));
+    // Restart n3 with the current peer list, n4 with no list, and n1 with its original list. All
+    // three must reconnect.
+    let first = nodes.peer_address(1);
+    let third = nodes.peer_address(3);
+    let control = nodes.address(3);
     let start = |peers: &str| node(&nodes, 3, "n3", &["--listen", &third, "--control", &control, "--peers", peers]);
-    let output = start(&format!("1={first},3={third}")).output().expect("it runs");
-    let why = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(78) && why.contains("a cluster of n1, n3, n4"), "{why}");
-    let _newcomer = Newcomer::again(&mut node(&nodes, 4, "n4", &["--listen", &address]));
-    let now = Newcomer::again(&mut start(&format!("1={first},3={third},4={address}")));
+    let output = start(&format!("1={first},3={third}")).output().expect("the command should run");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(78) && stderr.contains("a cluster of n1, n3, n4"), "{stderr}");
+    let _newcomer = ExtraNode::restart(&mut node(&nodes, 4, "n4", &["--listen", &address]));
+    let third_node = ExtraNode::restart(&mut start(&format!("1={first},3={third},4={address}")));
     console.good("wait leader");
     console.good("submit SET k between");
     nodes.run(1);
     console.good("wait converged");
-    drop(now);
+    drop(third_node);
     console.good("wait leader");
     console.good("submit SET k after");
     assert_eq!(console.value("read k"), "after");
 }
 
 #[test]
-fn a_node_that_has_joined_finds_a_member_that_does_not_know_it() {
+fn new_node_is_elected_by_member_that_missed_its_addition() {
     let mut nodes = Cluster::start(3, &[]);
     let mut console = nodes.console();
-    let leader: u64 = console.leader().trim_start_matches('n').parse().expect("an id");
-    let (asleep, third) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    // One member misses that n4 comes and another one goes.
-    nodes.pause(asleep);
+    let leader: u64 = console.leader().trim_start_matches('n').parse().expect("the node id should parse");
+    let paused = leader % 3 + 1;
+    let third = (leader + 1) % 3 + 1;
+    // Pause one member, so that it misses the replacement of another member by n4.
+    nodes.pause(paused);
     let new = nodes.join();
     console.good(&format!("member replace n{third} n{new} {}", nodes.peer_address(new)));
     console.good("submit SET k 1");
-    // Its disk has where the others are once a second has passed.
-    eventually!(nodes.path(&format!("n{new}/addresses")).exists(), "it is not written down");
-    for id in [leader, new, asleep] {
+    // The new node saves its peers' addresses after about a second.
+    eventually!(nodes.path(&format!("n{new}/addresses")).exists(), "the addresses were not saved");
+    for id in [leader, new, paused] {
         nodes.kill(id);
     }
-    // Two of three voters: the new one has to be elected, by one that has never heard of it.
-    nodes.restart(asleep);
+    // Restart two of the three voters. The new node needs the vote of a member that does not know
+    // it.
+    nodes.restart(paused);
     nodes.restart(new);
     assert_eq!(nodes.console().value("read k"), "1");
 }
 
-/// Where a screen asks for the name of the cluster, a session of lines says which command takes it.
+/// The dashboard prompts for the cluster's name. A script cannot be prompted, so the refusal points
+/// to `--confirm`.
 #[test]
-fn what_would_end_the_majority_is_not_forced_by_a_line() {
+fn forced_removal_that_breaks_quorum_needs_confirmation() {
     let mut nodes = Cluster::start(3, &[]);
     let mut console = nodes.console();
-    let leader: u64 = console.leader().trim_start_matches('n').parse().expect("an id");
-    let (lost, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let leader: u64 = console.leader().trim_start_matches('n').parse().expect("the node id should parse");
+    let lost = leader % 3 + 1;
+    let other = (leader + 1) % 3 + 1;
     nodes.kill(lost);
-    eventually!(console.good("status")["status"]["cluster"]["tolerates"] == 0, "the lost node is not missed");
+    eventually!(console.good("status")["status"]["cluster"]["tolerates"] == 0, "the failure was not detected");
     let answer = console.ask(&format!("member force remove n{other}"));
     let text = answer["text"].as_str().unwrap_or_default();
     assert!(answer["ok"] == false && text.contains("--confirm proof"), "{answer}");
-    // The node that is gone may go.
+    // Removing the dead node is allowed, because a running majority remains.
     console.good(&format!("member remove n{lost}"));
 }
 
 #[test]
-fn a_session_starts_the_processes_of_new_members() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let dir = folder.path().join("data").display().to_string();
+fn console_spawns_processes_for_added_members() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let dir = root.path().join("data").display().to_string();
     let mut session = Program::start(&["--processes", "--nodes", "3", "--data-dir", &dir]);
     session.all_good(&["wait leader", "submit SET k 1", "member add n4", "member remove n1", "wait converged"]);
     assert!(session.end().success());
-    // What is there is what was left.
+    // The changed membership and the data survive a restart.
     let mut session = Program::start(&["--processes", "--nodes", "3", "--data-dir", &dir]);
     session.all_good(&["wait leader", "crash n2", "wait leader"]);
     assert_eq!(session.value("read k"), "1");

@@ -1,4 +1,5 @@
-//! What a few bytes may cost: measured in a process of its own, for memory is the process's.
+//! Tests the memory use of decoding. The test runs in a child process, because peak memory is
+//! measured per process.
 
 use std::process::Command;
 
@@ -6,44 +7,50 @@ use bytes::Bytes;
 use raft_tui::raft::{Entry, Envelope, SnapshotMeta};
 use raft_tui::util::codec::{LIMIT_BYTES, decode};
 
-/// Says that this process is the one in which memory is measured.
-const ALONE: &str = "RAFT_TUI_TEST_ALONE";
+/// The environment variable that is set in the child process.
+const CHILD_VARIABLE: &str = "RAFT_TUI_TEST_ALONE";
 
-/// The most address space that this process ever had, in KiB; it never falls.
-fn most_kib() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux tells");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmPeak:")).expect("it is told");
-    line.split_whitespace().next().expect("a number").parse().expect("a number")
+/// Returns the peak virtual memory size of this process, in KiB.
+fn peak_kib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").expect("/proc should be readable");
+    let line =
+        status.lines().find_map(|line| line.strip_prefix("VmPeak:")).expect("/proc should report the memory size");
+    line.split_whitespace().next().expect("the text should not be empty").parse().expect("the number should parse")
 }
 
-/// A node that made room for what a peer merely names would die of one message.
+/// If the decoder trusted length prefixes, one message could exhaust a node's memory.
 #[test]
-fn a_length_beyond_the_bytes_is_refused_before_room_is_made_for_it() {
-    if std::env::var_os(ALONE).is_none() {
-        let name = "processes::memory::a_length_beyond_the_bytes_is_refused_before_room_is_made_for_it";
-        let mut alone = Command::new(std::env::current_exe().expect("this is a program"));
-        let output = alone.args(["--exact", name, "--nocapture"]).env(ALONE, "1").output().expect("it starts");
+fn oversized_length_prefix_is_rejected_before_allocation() {
+    if std::env::var_os(CHILD_VARIABLE).is_none() {
+        let name = "processes::memory::oversized_length_prefix_is_rejected_before_allocation";
+        let mut child = Command::new(std::env::current_exe().expect("the test binary should have a path"));
+        let output = child
+            .args(["--exact", name, "--nocapture"])
+            .env(CHILD_VARIABLE, "1")
+            .output()
+            .expect("the command should run");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "it was tried");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "the child should run the test");
         return;
     }
-    let before = most_kib();
+    let before = peak_kib();
     for size in [81, 1 << 16, LIMIT_BYTES - 100, LIMIT_BYTES, LIMIT_BYTES + 1, 1 << 40, u64::MAX / 2, u64::MAX] {
-        // A length in the encoding's longest form, and far fewer bytes than it promises; alone and deep in a message.
-        for head in [0, 1, 7, 13, 20, 30] {
-            let mut bytes = vec![1; head];
+        // Encode a 64-bit length that exceeds the remaining input, at several offsets in the
+        // message.
+        for offset in [0, 1, 7, 13, 20, 30] {
+            let mut bytes = vec![1; offset];
             bytes.push(253);
             bytes.extend_from_slice(&size.to_le_bytes());
             bytes.extend_from_slice(&[0; 80]);
-            assert!(head > 0 || decode::<Vec<Entry>>(&bytes).is_err(), "{size}");
-            assert!(head > 0 || decode::<Bytes>(&bytes).is_err(), "{size}");
-            assert!(head > 0 || decode::<String>(&bytes).is_err(), "{size}");
-            assert!(head > 0 || decode::<Vec<Vec<u8>>>(&bytes).is_err(), "{size}");
+            assert!(offset > 0 || decode::<Vec<Entry>>(&bytes).is_err(), "{size}");
+            assert!(offset > 0 || decode::<Bytes>(&bytes).is_err(), "{size}");
+            assert!(offset > 0 || decode::<String>(&bytes).is_err(), "{size}");
+            assert!(offset > 0 || decode::<Vec<Vec<u8>>>(&bytes).is_err(), "{size}");
             let _ = decode::<Envelope>(&bytes);
             let _ = decode::<Vec<Envelope>>(&bytes);
             let _ = decode::<SnapshotMeta>(&bytes);
         }
     }
-    let grown = most_kib() - before;
+    let grown = peak_kib() - before;
     assert!(grown < 8 << 10, "{grown} KiB for a few bytes");
 }

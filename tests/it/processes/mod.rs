@@ -1,35 +1,37 @@
-//! The real binary.
+//! Tests that run the real binary.
 
 mod addresses;
 mod attach;
 mod backup;
 mod certificates;
-mod changes;
-mod children;
+mod child_processes;
+mod dashboard;
 #[cfg(target_os = "linux")]
 mod deployments;
-mod doors;
 mod drill;
 mod drill_safety;
-mod everyday;
+mod environment;
 mod exactly_once;
 mod exports;
 #[cfg(target_os = "linux")]
 mod flush_errors;
 mod formats;
-mod hand_over;
-mod hardship;
 mod headless;
 #[cfg(target_os = "linux")]
-mod hostile;
+mod hostile_clients;
+mod hosting_modes;
 mod identity;
 mod idle;
 #[cfg(target_os = "linux")]
 mod incidents;
 mod injectors;
+mod inspection;
 mod kill;
+mod leadership_transfer;
+mod lifecycle;
 mod lock_service;
 mod members;
+mod membership_under_load;
 #[cfg(target_os = "linux")]
 mod memory;
 mod monitoring;
@@ -41,15 +43,14 @@ mod netns;
 mod node;
 mod outages;
 #[cfg(target_os = "linux")]
-mod power;
+mod power_failure;
 mod repeated_commands;
+mod resource_faults;
 mod restored_disks;
-mod screens;
 mod scripts;
 mod second_cluster;
 mod service_user;
 mod sim;
-mod surroundings;
 mod terminal;
 mod three_processes;
 mod token_file;
@@ -58,4 +59,3 @@ mod upgrade;
 mod verdicts;
 mod walkthroughs;
 mod watching;
-mod worlds;

@@ -1,5 +1,5 @@
-//! The port for monitoring of real nodes: what it tells, and whom.
-#![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
+//! Tests the metrics and health endpoints of real nodes, and their access control.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -14,45 +14,45 @@ use crate::support::require::{Need, require};
 use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry, retry_async};
 
-/// Where a node says that it can be asked.
+/// Waits until a node prints its monitoring address, and returns that address.
 fn address(nodes: &Nodes, id: u64) -> String {
     retry(|| {
-        let said = nodes.said(id);
-        if let Some((_, after)) = said.split_once("/readyz on ") {
+        let stderr = nodes.said(id);
+        if let Some((_, after)) = stderr.split_once("/readyz on ") {
             let port = after.split([' ', '|']).next().unwrap().rsplit(':').next().unwrap();
             return Ok(format!("127.0.0.1:{port}"));
         }
-        Err(format!("n{id} opens no port for monitoring: {said}"))
+        Err(format!("n{id} opens no port for monitoring: {stderr}"))
     })
 }
 
-/// Status and body of the answer to one request.
-async fn ask(mut wire: Wire, path: &str, header: &str) -> (u16, String) {
+/// Sends a GET request, and returns the status and body of the response.
+async fn request(mut wire: Wire, path: &str, header: &str) -> (u16, String) {
     let request = format!("GET {path} HTTP/1.1\r\nHost: n\r\n{header}\r\n");
     wire.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    // A TLS connection may end without a farewell.
-    let _ = wire.read_to_string(&mut answer).await;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer to {path}: {answer:?}"));
+    let mut response = String::new();
+    // Ignore the error if the server closes the connection without a TLS `close_notify`.
+    let _ = wire.read_to_string(&mut response).await;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no answer to {path}: {response:?}"));
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
 async fn get(address: &str, path: &str) -> (u16, String) {
-    ask(Tcp.dial(address).await.unwrap(), path, "").await
+    request(Tcp.dial(address).await.unwrap(), path, "").await
 }
 
-async fn until(address: &str, path: &str, wanted: u16) -> String {
+async fn until(address: &str, path: &str, expected: u16) -> String {
     retry_async(async || {
         let (status, body) = get(address, path).await;
-        if status == wanted {
+        if status == expected {
             return Ok(body);
         }
-        Err(format!("{path} is {status}, not {wanted}: {body}"))
+        Err(format!("{path} is {status}, not {expected}: {body}"))
     })
     .await
 }
 
-/// The value of a metric without other labels than the node's.
+/// Returns the value of a metric that has one sample per node.
 fn value(metrics: &str, name: &str) -> u64 {
     let line = metrics.lines().find(|line| line.starts_with(&format!("raft_tui_{name}{{node=")));
     let line = line.unwrap_or_else(|| panic!("no {name} in {metrics}"));
@@ -60,7 +60,7 @@ fn value(metrics: &str, name: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
+async fn nodes_report_metrics_liveness_and_readiness() {
     let mut nodes = Nodes::start(3, &["--metrics", "127.0.0.1:0"]);
     let addresses: Vec<_> = (1..=3).map(|id| address(&nodes, id)).collect();
     for address in &addresses {
@@ -68,25 +68,26 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
         assert_eq!(get(address, "/livez").await, (200, "ok\n".to_owned()));
         assert_eq!(get(address, "/").await.0, 404);
     }
-    let done = nodes.command("submit").arg("SET secret-key secret-value").output().unwrap();
-    assert!(done.status.success());
+    let output = nodes.command("submit").arg("SET secret-key secret-value").output().unwrap();
+    assert!(output.status.success());
     let (leader, metrics) = retry_async(async || {
         let mut all = Vec::new();
         for address in &addresses {
             all.push(get(address, "/metrics").await.1);
         }
-        // Reports are a moment old, and a leader may just be changing.
-        let leaders: Vec<_> = (0..3).filter(|at| value(&all[*at], "is_leader") == 1).collect();
+        // Retry until there is exactly one leader, because metrics lag and an election may be in
+        // progress.
+        let leaders: Vec<_> = (0..3).filter(|index| value(&all[*index], "is_leader") == 1).collect();
         if let [leader] = leaders[..]
             && value(&all[leader], "commit_seconds_count") > 0
         {
             return Ok((leader, all.swap_remove(leader)));
         }
-        Err(format!("nobody leads, or no commit was measured: {all:?}"))
+        Err(format!("there is no leader, or no commit was measured: {all:?}"))
     })
     .await;
     assert!(metrics.ends_with("# EOF\n"), "{metrics}");
-    assert!(!metrics.contains("secret"), "what clients write is in no metric");
+    assert!(!metrics.contains("secret"), "metrics should not contain client data");
     assert_eq!(value(&metrics, "voters"), 3);
     assert!(value(&metrics, "applied_index") >= 2);
     assert!(value(&metrics, "disk_sync_seconds_count") > 0);
@@ -96,7 +97,7 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
         leader + 1
     )));
 
-    // Without a majority the last one lives, but is not ready.
+    // Without a majority, the remaining node is live but not ready.
     let last = leader as u64 + 1;
     for id in (1..=3).filter(|id| *id != last) {
         nodes.kill(id);
@@ -106,34 +107,36 @@ async fn a_cluster_tells_who_leads_what_it_measured_and_whether_it_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn beyond_this_machine_it_takes_tls_and_a_certificate_or_a_token() {
-    let folder = tempfile::tempdir().unwrap();
-    let made = Command::new(PROGRAM).args(["certs", "--nodes", "1", "--out"]).arg(folder.path()).output().unwrap();
-    assert!(made.status.success());
-    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    let (ca, cert, key) = (path("ca.pem"), path("n1.pem"), path("n1.key"));
+async fn public_metrics_port_requires_tls_and_certificate_or_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = Command::new(PROGRAM).args(["certs", "--nodes", "1", "--out"]).arg(dir.path()).output().unwrap();
+    assert!(output.status.success());
+    let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
+    let ca = path("ca.pem");
+    let cert = path("n1.pem");
+    let key = path("n1.key");
     let nodes = Nodes::start(1, &["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key, "--metrics", "0.0.0.0:0"]);
     let address = address(&nodes, 1);
     let client = async |tls: Tls| tls.connect(Tcp.dial(&address).await.unwrap()).await.unwrap().0;
-    let stranger = || client(Tls::load_ca_only(ca.as_ref()).unwrap());
-    assert_eq!(ask(stranger().await, "/metrics", "").await.0, 401);
+    let anonymous = || client(Tls::load_ca_only(ca.as_ref()).unwrap());
+    assert_eq!(request(anonymous().await, "/metrics", "").await.0, 401);
     let wrong = format!("Authorization: Bearer {}\r\n", "c5".repeat(32));
-    assert_eq!(ask(stranger().await, "/metrics", &wrong).await.0, 401);
+    assert_eq!(request(anonymous().await, "/metrics", &wrong).await.0, 401);
     let right = format!("Authorization: bearer {}\r\n", "c4".repeat(32));
-    assert_eq!(ask(stranger().await, "/metrics", &right).await.0, 200);
+    assert_eq!(request(anonymous().await, "/metrics", &right).await.0, 200);
     let known = Tls::load(ca.as_ref(), cert.as_ref(), key.as_ref()).unwrap();
-    assert_eq!(ask(client(known).await, "/metrics", "").await.0, 200);
+    assert_eq!(request(client(known).await, "/metrics", "").await.0, 200);
 
     let mut plain = Tcp.dial(&address).await.unwrap();
     plain.write_all(b"GET /metrics HTTP/1.1\r\nHost: n\r\n\r\n").await.unwrap();
-    let mut answer = Vec::new();
-    let _ = plain.read_to_end(&mut answer).await;
-    assert!(!String::from_utf8_lossy(&answer).contains("raft_tui"), "nothing is told without encryption");
+    let mut response = Vec::new();
+    let _ = plain.read_to_end(&mut response).await;
+    assert!(!String::from_utf8_lossy(&response).contains("raft_tui"), "metrics should require TLS");
 }
 
 #[test]
-fn a_port_for_everybody_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+fn unsecured_public_metrics_port_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(PROGRAM);
     command.args([
         "node",
@@ -146,16 +149,16 @@ fn a_port_for_everybody_is_refused() {
         "--control",
         "127.0.0.1:0",
     ]);
-    let done =
-        command.args(["--metrics", "0.0.0.0:0", "--bootstrap", "--data-dir"]).arg(folder.path().join("n1")).output();
-    let done = done.unwrap();
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(!done.status.success() && said.contains("0.0.0.0:0 can be reached from other machines"), "{said}");
+    let output =
+        command.args(["--metrics", "0.0.0.0:0", "--bootstrap", "--data-dir"]).arg(dir.path().join("n1")).output();
+    let output = output.unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && stderr.contains("0.0.0.0:0 can be reached from other machines"), "{stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs a high limit of open files"]
-async fn idle_connections_give_way_and_the_format_follows_the_request() {
+async fn metrics_port_evicts_idle_connections_and_honors_accept_header() {
     if !require(&[Need::OpenFiles(1_024)]) {
         return;
     }
@@ -164,19 +167,19 @@ async fn idle_connections_give_way_and_the_format_follows_the_request() {
     until(&address, "/readyz", 200).await;
     let idle: Vec<_> = (0..100).map(|_| std::net::TcpStream::connect(&address).unwrap()).collect();
     assert_eq!(get(&address, "/livez").await.0, 200);
-    // The answer did not wait for their timeout.
+    // The newest idle connection is still open, so the request above did not wait for a timeout.
     let newest = Box::new(
         tokio::net::TcpStream::from_std(idle[99].set_nonblocking(true).and_then(|()| idle[99].try_clone()).unwrap())
             .unwrap(),
     );
     assert!(
-        ask(newest, "/metrics", "Accept: application/openmetrics-text\r\n")
+        request(newest, "/metrics", "Accept: application/openmetrics-text\r\n")
             .await
             .1
             .contains("# TYPE raft_tui_elections counter")
     );
     assert!(
-        ask(Tcp.dial(&address).await.unwrap(), "/metrics", "Accept: */*\r\n")
+        request(Tcp.dial(&address).await.unwrap(), "/metrics", "Accept: */*\r\n")
             .await
             .1
             .contains("# TYPE raft_tui_elections_total counter")
@@ -229,7 +232,7 @@ fn prometheus_raises_exactly_the_right_alerts() {
     assert_eq!(added.code, 0, "{added:?}");
     let (_prometheus, server) = prometheus(&shell, &clusters);
     let wait_for = |query: &str, expected: &[&str]| {
-        let began = Instant::now();
+        let started = Instant::now();
         loop {
             let printed = shell
                 .run(&format!("promtool query instant http://{server} '{query}' | cut -d@ -f1 | tr -d '\" ' | sort"))
@@ -237,7 +240,7 @@ fn prometheus_raises_exactly_the_right_alerts() {
             if printed == expected.join(" ") {
                 return;
             }
-            assert!(began.elapsed() < 4 * TIMEOUT, "{query}: {printed}");
+            assert!(started.elapsed() < 4 * TIMEOUT, "{query}: {printed}");
             std::thread::sleep(Duration::from_secs(1));
         }
     };

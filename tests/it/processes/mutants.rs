@@ -1,5 +1,5 @@
-//! Broken variants in processes of their own. Those of what is below the simulator's disks turn a named test red, and that
-//! test is green without them; five others turn the board of a console red that watches real nodes.
+//! Tests that deliberately injected bugs (mutants) are detected by the integration tests, the
+//! safety panel, the simulator and drills. Each mutant runs in a child process.
 
 use std::process::Command;
 
@@ -11,13 +11,13 @@ fn integration_tests_detect_their_mutants() {
     assert_detected(DETECTED_BY_INTEGRATION_TESTS);
 }
 
-/// How often each bug is tried.
-const RUNS: &str = "RAFT_TUI_BOARD_RUNS";
+/// The environment variable that sets the number of runs per mutant.
+const RUNS_VARIABLE: &str = "RAFT_TUI_BOARD_RUNS";
 
 #[test]
 #[ignore = "slow"]
-fn five_bugs_turn_the_board_red_within_a_minute() {
-    let runs = std::env::var(RUNS).map_or(1, |runs| runs.parse().expect("it is a number"));
+fn safety_panel_detects_mutants_within_a_minute() {
+    let runs = std::env::var(RUNS_VARIABLE).map_or(1, |runs| runs.parse().expect("the number should parse"));
     for name in [
         "ack_before_sync",
         "commit_beyond_verified",
@@ -26,14 +26,14 @@ fn five_bugs_turn_the_board_red_within_a_minute() {
         "nondeterministic_apply",
     ] {
         for run in 1..=runs {
-            let mut alone = Command::new(std::env::current_exe().expect("this is a program"));
-            alone.args(["--exact", "threads::safety_board::the_chosen_bug_turns_the_board_red", "--ignored"]);
-            let done = alone.arg("--nocapture").env(VARIANT, name).output().expect("it runs");
-            let told = String::from_utf8_lossy(&done.stdout);
-            assert!(told.contains("running 1 test"), "there is no such test:\n{told}");
-            let errors = String::from_utf8_lossy(&done.stderr);
-            assert!(done.status.success(), "{name}, run {run} of {runs}:\n{told}\n{errors}");
-            for line in told.lines().filter(|line| line.starts_with(name)) {
+            let mut child = Command::new(std::env::current_exe().expect("the test binary should have a path"));
+            child.args(["--exact", "threads::safety_board::the_chosen_bug_turns_the_board_red", "--ignored"]);
+            let output = child.arg("--nocapture").env(VARIANT, name).output().expect("the command should run");
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            assert!(stdout.contains("running 1 test"), "there is no such test:\n{stdout}");
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{name}, run {run} of {runs}:\n{stdout}\n{stderr}");
+            for line in stdout.lines().filter(|line| line.starts_with(name)) {
                 println!("{line}");
             }
         }
@@ -42,23 +42,24 @@ fn five_bugs_turn_the_board_red_within_a_minute() {
 
 #[test]
 #[ignore = "slow"]
-fn a_seed_that_finds_a_bug_is_opened_on_the_screen() {
+fn failing_seed_of_each_mutant_replays_in_dashboard() {
     for name in ["vote_for_stale_log", "ack_before_sync", "commit_beyond_verified", "read_without_quorum"] {
-        let mut alone = Command::new(std::env::current_exe().expect("this is a program"));
+        let mut child = Command::new(std::env::current_exe().expect("the test binary should have a path"));
         let test = "simulated::exact::the_chosen_bug_is_reached_by_a_breakpoint_and_explained";
-        alone.args(["--exact", test, "--ignored", "--nocapture"]).env(VARIANT, name);
-        let done = alone.output().expect("it runs");
-        let told = String::from_utf8_lossy(&done.stdout);
-        assert!(told.contains("running 1 test"), "there is no such test:\n{told}");
-        assert!(done.status.success(), "{name}:\n{told}\n{}", String::from_utf8_lossy(&done.stderr));
-        for line in told.lines().filter(|line| line.starts_with("seed ")) {
+        child.args(["--exact", test, "--ignored", "--nocapture"]).env(VARIANT, name);
+        let output = child.output().expect("the command should run");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(stdout.contains("running 1 test"), "there is no such test:\n{stdout}");
+        assert!(output.status.success(), "{name}:\n{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+        for line in stdout.lines().filter(|line| line.starts_with("seed ")) {
             println!("{name}: {line}");
         }
     }
 }
 
-/// Bugs, each with a drill that must see it. All of them show in every run: what depends on a memory address may not.
-const SEEN_BY_DRILLS: [(&str, &str); 5] = [
+/// Mutants, each with a drill that must detect it. Mutants that depend on memory addresses are left
+/// out, because they do not show in every run.
+const DETECTED_BY_DRILLS: [(&str, &str); 5] = [
     ("ack_before_sync", "kill-leader"),
     ("commit_beyond_verified", "minority-writes"),
     ("keep_conflicting_suffix", "minority-writes"),
@@ -68,15 +69,15 @@ const SEEN_BY_DRILLS: [(&str, &str); 5] = [
 
 #[test]
 #[ignore = "slow"]
-fn a_drill_never_holds_over_a_bug_that_it_should_see() {
-    for (name, drill) in SEEN_BY_DRILLS {
+fn drills_report_mutants_as_safety_violations() {
+    for (name, drill) in DETECTED_BY_DRILLS {
         for seed in ["1", "2", "3"] {
             let mut run = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
             run.args(["drill", "run", drill, "--simulated", "--seed", seed]).env(VARIANT, name);
-            let done = run.output().expect("it starts");
-            let told = String::from_utf8_lossy(&done.stdout);
-            assert_eq!(done.status.code(), Some(70), "{name}, {drill}, seed {seed}: {told}");
-            assert!(told.starts_with("VIOLATED"), "{told}");
+            let output = run.output().expect("the command should run");
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(output.status.code(), Some(70), "{name}, {drill}, seed {seed}: {stdout}");
+            assert!(stdout.starts_with("VIOLATED"), "{stdout}");
         }
     }
 }

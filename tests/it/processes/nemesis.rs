@@ -1,8 +1,8 @@
-//! Real processes under SIGKILL, SIGSTOP and cut links, while members come, go and move, and clients go on; what the clients saw
-//! is judged.
+//! Checks linearizability on real processes under random kills, pauses, partitions and membership
+//! changes.
 //!
-//! `RAFT_TUI_NEMESIS_SECONDS` makes it longer; what must have happened by its end grows with it.
-//! `RAFT_TUI_NEMESIS_SEED` makes the same choices again (the machine's timing is its own).
+//! `RAFT_TUI_NEMESIS_SECONDS` sets the duration, and scales the required number of faults.
+//! `RAFT_TUI_NEMESIS_SEED` reproduces the random choices, but not the timing.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use raft_tui::raft::rng::Rng;
 use serde_json::Value;
 
-use super::changes::wait_caught_up;
+use super::membership_under_load::wait_caught_up;
 use crate::support::load::Load;
 use crate::support::nodes::Nodes;
 use crate::support::operator::Operator;
@@ -21,50 +21,50 @@ const NODES: u64 = 5;
 const SECONDS: u64 = 24;
 const CLIENTS: u64 = 16;
 
-/// What was done to the cluster, or must have been done by the end, or the run has proved nothing.
+/// Counts injected faults by kind.
 #[derive(Clone, Copy, Default, Debug)]
-struct Done {
+struct FaultCounts {
     kills: u64,
-    /// Strokes that killed most nodes at once, and all.
-    majorities: u64,
-    everybody: u64,
+    /// The number of times that a majority of the nodes was killed at once.
+    majority_kills: u64,
+    cluster_kills: u64,
     pauses: u64,
-    /// Cuts that the nodes have in force, of both kinds.
+    /// The number of link cuts that took effect, including one-way cuts.
     partitions: u64,
     one_way: u64,
 }
 
-impl Done {
-    /// What so many seconds must come to.
-    const fn least(seconds: u64) -> Self {
+impl FaultCounts {
+    /// Returns the minimum number of faults that a meaningful run of this duration must inject.
+    const fn minimum(seconds: u64) -> Self {
         Self {
             kills: 100 * seconds / 180,
-            majorities: 1 + 5 * seconds / 180,
-            everybody: 1 + 5 * seconds / 180,
+            majority_kills: 1 + 5 * seconds / 180,
+            cluster_kills: 1 + 5 * seconds / 180,
             pauses: 50 * seconds / 180,
             partitions: 25 * seconds / 180,
             one_way: 1 + 2 * seconds / 180,
         }
     }
 
-    const fn is_enough(&self, least: &Self) -> bool {
-        self.kills >= least.kills
-            && self.majorities >= least.majorities
-            && self.everybody >= least.everybody
-            && self.pauses >= least.pauses
-            && self.partitions >= least.partitions
-            && self.one_way >= least.one_way
+    const fn reaches(&self, minimum: &Self) -> bool {
+        self.kills >= minimum.kills
+            && self.majority_kills >= minimum.majority_kills
+            && self.cluster_kills >= minimum.cluster_kills
+            && self.pauses >= minimum.pauses
+            && self.partitions >= minimum.partitions
+            && self.one_way >= minimum.one_way
     }
 }
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// So many different ones of these nodes.
-fn some(rng: &mut Rng, mut nodes: Vec<u64>, count: usize) -> Vec<u64> {
-    for place in (1..nodes.len()).rev() {
-        nodes.swap(place, rng.below(place as u64 + 1) as usize);
+/// Picks `count` distinct nodes at random.
+fn sample(rng: &mut Rng, mut nodes: Vec<u64>, count: usize) -> Vec<u64> {
+    for index in (1..nodes.len()).rev() {
+        nodes.swap(index, rng.below(index as u64 + 1) as usize);
     }
     nodes.truncate(count);
     nodes
@@ -74,109 +74,115 @@ fn names(nodes: &[u64]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// Lets time pass for the cluster, between two strokes.
-fn meanwhile(rng: &mut Rng, least_ms: u64, most_ms: u64) {
-    std::thread::sleep(Duration::from_millis(least_ms + rng.below(most_ms - least_ms)));
+fn sleep_between(rng: &mut Rng, min_ms: u64, max_ms: u64) {
+    std::thread::sleep(Duration::from_millis(min_ms + rng.below(max_ms - min_ms)));
 }
 
-/// One stroke: something breaks, the clients go on for a while, it is mended.
-fn stroke(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, done: &mut Done) {
+/// Injects one random fault, lets the clients run for a while, and repairs the fault.
+fn inject_random_fault(nodes: &mut Nodes, console: &mut Program, rng: &mut Rng, faults: &mut FaultCounts) {
     let all = nodes.ids();
     match rng.below(3) {
         0 => {
-            // One, a minority, a majority, all.
-            let most = all.len() / 2 + 1;
-            let count = [1, 1, 2, most, all.len()][rng.below(5) as usize];
-            let chosen = some(rng, all.clone(), count);
+            // Kill one node, two nodes, a majority or all nodes.
+            let majority = all.len() / 2 + 1;
+            let count = [1, 1, 2, majority, all.len()][rng.below(5) as usize];
+            let chosen = sample(rng, all.clone(), count);
             for id in &chosen {
                 nodes.kill(*id);
-                done.kills += 1;
+                faults.kills += 1;
             }
-            done.majorities += u64::from(count == most);
-            done.everybody += u64::from(count == all.len());
-            meanwhile(rng, 50, 300);
+            faults.majority_kills += u64::from(count == majority);
+            faults.cluster_kills += u64::from(count == all.len());
+            sleep_between(rng, 50, 300);
             for id in &chosen {
                 nodes.restart(*id);
             }
         }
         1 => {
             let count = 1 + rng.below(2) as usize;
-            let chosen = some(rng, all, count);
+            let chosen = sample(rng, all, count);
             for id in &chosen {
                 nodes.pause(*id);
-                done.pauses += 1;
+                faults.pauses += 1;
             }
-            meanwhile(rng, 100, 700);
+            sleep_between(rng, 100, 700);
             for id in &chosen {
                 nodes.unpause(*id);
             }
         }
         _ => {
-            let pair = some(rng, all, 2);
+            let pair = sample(rng, all, 2);
             let cut = match rng.below(4) {
                 0 => format!("cut n{}>n{}", pair[0], pair[1]),
                 1 => format!("cut n{}<>n{}", pair[0], pair[1]),
                 2 => format!("isolate n{}", pair[0]),
                 _ => format!("partition {}", names(&pair)),
             };
-            // A node that does not answer yet may keep the others from cutting: the answer says so.
+            // The cut may fail if a node is still restarting, so only count it on success.
             let answer = console.ask(&cut);
             if answer["ok"] == true {
-                done.partitions += 1;
-                done.one_way += u64::from(cut.contains('>') && !cut.contains("<>"));
+                faults.partitions += 1;
+                faults.one_way += u64::from(cut.contains('>') && !cut.contains("<>"));
             }
-            meanwhile(rng, 200, 700);
+            sleep_between(rng, 200, 700);
             console.ask("heal");
         }
     }
 }
 
-/// What clients may not know the outcome of: one in so many operations, and what they asked for at one moment.
-const UNKNOWN: (u64, u64) = (1_000, CLIENTS);
+/// The outcome may be unknown for one in this many operations, plus one operation per client.
+const OPERATIONS_PER_UNKNOWN: u64 = 1_000;
 
 #[test]
 #[ignore = "slow"]
-fn what_clients_saw_is_linearizable_whatever_happens_to_processes_links_and_members() {
-    let seconds = number("RAFT_TUI_NEMESIS_SECONDS").unwrap_or(SECONDS);
-    let seed = number("RAFT_TUI_NEMESIS_SEED").unwrap_or(1);
+fn history_is_linearizable_under_faults_and_membership_changes() {
+    let seconds = env_number("RAFT_TUI_NEMESIS_SECONDS").unwrap_or(SECONDS);
+    let seed = env_number("RAFT_TUI_NEMESIS_SEED").unwrap_or(1);
     let mut rng = Rng::new(seed);
     let mut nodes = Nodes::start(NODES, &["--snapshot-entries", "2000"]);
     let mut console = nodes.console();
     let mut operator = Operator::new(&nodes);
-    let (clients, mix) = (CLIENTS.to_string(), "set=40,get=40,cas=10,incr=5,del=5");
+    let clients = CLIENTS.to_string();
+    let mix = "set=40,get=40,cas=10,incr=5,del=5";
     let load = Load::start(&nodes, &["--clients", &clients, "--keys", "40", "--mix", mix]);
     let started = Instant::now();
-    let least = Done::least(seconds);
-    let mut done = Done::default();
+    let minimum = FaultCounts::minimum(seconds);
+    let mut faults = FaultCounts::default();
     while started.elapsed() < Duration::from_secs(seconds)
-        || !done.is_enough(&least)
+        || !faults.reaches(&minimum)
         || operator.changed.done() < seconds / 12
     {
-        let all = (done, operator.changed);
-        assert!(started.elapsed() < Duration::from_secs(10 * seconds), "seed {seed}: {all:?} is too little");
+        let all = (faults, operator.changed);
+        assert!(
+            started.elapsed() < Duration::from_secs(10 * seconds),
+            "seed {seed}: too few faults or changes: {all:?}"
+        );
         operator.go_on(&mut nodes, &mut rng);
-        stroke(&mut nodes, &mut console, &mut rng, &mut done);
+        inject_random_fault(&mut nodes, &mut console, &mut rng, &mut faults);
         nodes.take_removed();
-        // Often the next stroke comes before the cluster has found a leader, mostly after.
+        // Usually wait for a leader, but inject a quarter of the faults without waiting.
         if rng.below(4) > 0 {
             let _ = console.ask("wait leader timeout 5s");
-            meanwhile(&mut rng, 200, 600);
+            sleep_between(&mut rng, 200, 600);
         }
     }
-    // Who was killed a moment ago may not be heard yet.
-    eventually!(console.ask("heal")["ok"] == true, "seed {seed}: the nodes are not heard");
+    // Retry, because the console may not have reconnected to a restarted node yet.
+    eventually!(console.ask("heal")["ok"] == true, "seed {seed}: the faults cannot be healed");
     let (members, changed) = operator.end(&mut nodes);
-    let lasted = started.elapsed().as_secs();
+    let elapsed_s = started.elapsed().as_secs();
     let (_, summary) = load.end();
     console.good("wait converged timeout 60s");
-    let _ = writeln!(std::io::stderr(), "nemesis, seed {seed}, {lasted} s: {done:?}, {changed:?}, {summary:?}");
-    assert!(summary.ok >= 20 * lasted, "only {} operations in {lasted} s", summary.ok);
-    assert!(summary.info <= summary.operations / UNKNOWN.0 + UNKNOWN.1, "too much is unknown: {summary:?}");
+    let _ = writeln!(std::io::stderr(), "nemesis, seed {seed}, {elapsed_s} s: {faults:?}, {changed:?}, {summary:?}");
+    assert!(summary.ok >= 20 * elapsed_s, "only {} operations in {elapsed_s} s", summary.ok);
+    assert!(
+        summary.info <= summary.operations / OPERATIONS_PER_UNKNOWN + CLIENTS,
+        "too many unknown outcomes: {summary:?}"
+    );
     assert_states_agree(&mut console, members.voters.len() + members.learners.len());
 }
 
-/// Waits until all members have applied the same: what nobody waits for any more may still be applied, and a leader change is
-/// an entry too. Then their states are the same.
+/// Waits until all members have the same applied index, and asserts that their states are equal.
+/// Abandoned writes and elections can still add entries after the clients have stopped.
 fn assert_states_agree(console: &mut Program, members: usize) {
     retry(|| {
         let status = console.good("status");
@@ -186,20 +192,20 @@ fn assert_states_agree(console: &mut Program, members: usize) {
             assert!(same("digest"), "the nodes' states differ: {status}");
             return Ok(());
         }
-        Err(format!("the nodes do not come together: {status}"))
+        Err(format!("the nodes have not converged: {status}"))
     });
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_rolling_restart_under_load_loses_nothing() {
+fn rolling_restart_under_load_loses_no_writes() {
     let mut nodes = Nodes::start(NODES, &[]);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "500/s", "--keys", "20"]);
     for id in 1..=NODES {
-        assert!(nodes.terminate(id).success(), "n{id} says {}", nodes.said(id));
+        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.said(id));
         nodes.restart(id);
-        // Not for all nodes to be at the same entry: while clients write, that may never be seen.
+        // Do not wait for equal indices on all nodes, which may never happen while clients write.
         wait_caught_up(&mut console, id);
     }
     let (_, summary) = load.end();

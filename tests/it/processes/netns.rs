@@ -1,4 +1,4 @@
-//! Five hosts in network namespaces, joined by a switch whose links are taken down one by one.
+//! Tests link failures between five hosts in network namespaces.
 
 use crate::support::lan::{Lan, address};
 
@@ -6,9 +6,9 @@ const HOSTS: u64 = 5;
 
 #[test]
 #[ignore = "needs root and iproute2"]
-fn links_that_go_down_one_by_one_take_writes_away_with_the_majority_and_nothing_else() {
+fn link_failures_stop_writes_only_without_majority() {
     let Some(lan) = Lan::start(HOSTS) else { return };
-    // While a majority is joined writes go through, whoever was cut off, the leader too.
+    // Disconnect the leader twice. Writes still succeed, because a majority stays connected.
     for down in 1..=2 {
         let status = lan.status();
         let leader = status["cluster"]["leader"].as_str().and_then(|name| name.trim_start_matches('n').parse().ok());
@@ -18,9 +18,9 @@ fn links_that_go_down_one_by_one_take_writes_away_with_the_majority_and_nothing_
         assert_eq!(lan.get("k"), down.to_string());
     }
     let down: Vec<u64> = (1..=HOSTS).filter(|host| is_down(&lan, *host)).collect();
-    assert_eq!(down.len(), 2, "the status names who is not heard: {:#}", lan.status());
-    // The third takes the majority away: no write, and what was written stays.
-    let third = (1..=HOSTS).find(|host| !down.contains(host)).expect("three are left");
+    assert_eq!(down.len(), 2, "two nodes should be unreachable: {:#}", lan.status());
+    // Disconnecting a third node breaks the majority, so writes fail.
+    let third = (1..=HOSTS).find(|host| !down.contains(host)).expect("a host should still be connected");
     lan.set_link(third, "down");
     lan.until("the loss of the majority", |lan| !lan.set("k", 99));
     for host in down.iter().copied().chain([third]) {
@@ -29,32 +29,34 @@ fn links_that_go_down_one_by_one_take_writes_away_with_the_majority_and_nothing_
             lan.until("writes again with three", |lan| lan.set("k", 3));
         }
     }
-    lan.until("all five in step", |lan| {
+    lan.until("all five nodes to converge", |lan| {
         let status = lan.status();
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
         let applied: Vec<_> = nodes.iter().map(|node| node["applied"].clone()).collect();
         nodes.len() == 5 && applied.iter().all(|index| *index == applied[0] && !index.is_null())
     });
     assert_eq!(lan.get("k"), "3");
-    a_link_that_nobody_cut_is_named(&lan);
+    assert_broken_route_is_diagnosed(&lan);
 }
 
-/// Two followers do not reach each other, and no fault was injected: writes go on, and it is said all the same.
-fn a_link_that_nobody_cut_is_named(lan: &Lan) {
+/// Breaks the route between two followers. Asserts that writes continue, and that `why` reports the
+/// link although raft-tui injected no fault.
+fn assert_broken_route_is_diagnosed(lan: &Lan) {
     let status = lan.status();
-    let leader = status["cluster"]["leader"].as_str().expect("somebody leads");
+    let leader = status["cluster"]["leader"].as_str().expect("there should be a leader");
     let followers: Vec<_> = (1..=HOSTS).filter(|host| format!("n{host}") != leader).collect();
-    let (one, other) = (followers[0], followers[1]);
+    let one = followers[0];
+    let other = followers[1];
     let route = format!("{}/32", address(other));
     lan.run_on(one, &["ip", "route", "add", "blackhole", &route]);
-    let why = |lan: &Lan, topic: &str| lan.ask(&["why", topic]).text;
+    let diagnose = |lan: &Lan, topic: &str| lan.ask(&["why", topic]).text;
     let link = format!("n{one}>n{other}");
-    lan.until("the broken link is named", |lan| why(lan, &link).contains("no fault injected"));
+    lan.until("a diagnosis of the broken link", |lan| diagnose(lan, &link).contains("no fault injected"));
     assert!(lan.set("k", 4), "writes need no link between followers");
     let status = lan.status();
     assert!(["ok", "idle"].contains(&status["cluster"]["verdict"].as_str().unwrap_or("")), "{status:#}");
     lan.run_on(one, &["ip", "route", "del", "blackhole", &route]);
-    lan.until("the link is whole", |lan| !why(lan, &link).contains("no fault injected"));
+    lan.until("the link to recover", |lan| !diagnose(lan, &link).contains("no fault injected"));
 }
 
 fn is_down(lan: &Lan, host: u64) -> bool {

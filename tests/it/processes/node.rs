@@ -1,4 +1,5 @@
-use raft_tui::node::ClientOutcome;
+//! Tests `raft-tui node` through its command line and control port.
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
@@ -10,16 +11,17 @@ use std::time::Duration;
 
 use raft_tui::model::grammar;
 use raft_tui::model::operation::{Access, Operation};
+use raft_tui::node::ClientOutcome;
 use raft_tui::raft::{NodeId, Role};
 use raft_tui::server::control::audit;
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FollowDetail, FromConsole, Level};
 use raft_tui::transport::net::{Net as _, Tcp};
 
+use crate::support::capture;
 use crate::support::consoles::{Console, Greeting, cut, token};
-use crate::support::quiet;
 use crate::support::wait::{retry, retry_async};
 
-/// A running node; killed when it is dropped.
+/// A node process, which is killed on drop.
 struct Process {
     child: Child,
     control: SocketAddr,
@@ -27,37 +29,39 @@ struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A cluster's places.
-struct Places {
+/// The data directories and peer ports of a cluster.
+struct Cluster {
     root: tempfile::TempDir,
     ports: Vec<u16>,
 }
 
-impl Places {
+impl Cluster {
     fn new(nodes: usize) -> Self {
-        // All at once, so that no two are the same.
-        let free: Vec<_> = (0..nodes).map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-        let ports = free.iter().map(|free| free.local_addr().expect("an address").port()).collect();
-        Self { root: tempfile::tempdir().expect("a folder"), ports }
+        // Hold all listeners at the same time, so that the ports are distinct.
+        let free: Vec<_> = (0..nodes)
+            .map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("the address should be free"))
+            .collect();
+        let ports = free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
+        Self { root: tempfile::tempdir().expect("the temp dir should be created"), ports }
     }
 
-    fn folder(&self, id: usize) -> PathBuf {
+    fn data_dir(&self, id: usize) -> PathBuf {
         self.root.path().join(format!("n{id}"))
     }
 
-    fn command(&self, id: usize, more: &[&str]) -> Command {
+    fn command(&self, id: usize, extra_args: &[&str]) -> Command {
         let peers: Vec<_> =
-            self.ports.iter().enumerate().map(|(at, port)| format!("{}=127.0.0.1:{port}", at + 1)).collect();
+            self.ports.iter().enumerate().map(|(index, port)| format!("{}=127.0.0.1:{port}", index + 1)).collect();
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(["node", "--id", &format!("n{id}"), "--control", "127.0.0.1:0", "--peers", &peers.join(",")]);
         command.arg("--listen").arg(format!("127.0.0.1:{}", self.ports[id - 1]));
-        command.arg("--data-dir").arg(self.folder(id)).arg("--ready-file").arg(self.ready(id)).args(more);
+        command.arg("--data-dir").arg(self.data_dir(id)).arg("--ready-file").arg(self.ready(id)).args(extra_args);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         command
     }
@@ -66,22 +70,25 @@ impl Places {
         self.root.path().join(format!("ready-{id}"))
     }
 
-    fn start(&self, id: usize, more: &[&str]) -> Process {
-        self.wait(id, self.command(id, more))
+    fn start(&self, id: usize, extra_args: &[&str]) -> Process {
+        self.spawn(id, self.command(id, extra_args))
     }
 
-    /// Starts it and waits until it is ready.
-    fn wait(&self, id: usize, mut command: Command) -> Process {
-        // That of a former incarnation would tell the wrong port.
+    /// Spawns a node and waits until it is ready.
+    fn spawn(&self, id: usize, mut command: Command) -> Process {
+        // Remove the previous process's ready file, which names an outdated port.
         let _ = fs::remove_file(self.ready(id));
-        let mut child = quiet::spawn(command.stdin(Stdio::null()));
+        let mut child = capture::spawn(command.stdin(Stdio::null()));
         let control = retry(|| {
             if let Ok(text) = fs::read_to_string(self.ready(id)) {
-                let ready: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+                let ready: serde_json::Value = serde_json::from_str(&text).expect("the JSON should parse");
                 assert_eq!((ready["pid"].as_u64(), ready["node"].as_u64()), (Some(child.id().into()), Some(id as u64)));
-                return Ok(ready["control"].as_str().and_then(|text| text.parse().ok()).expect("an address"));
+                return Ok(ready["control"]
+                    .as_str()
+                    .and_then(|text| text.parse().ok())
+                    .expect("the ready file should have an address"));
             }
-            if let Some(status) = child.try_wait().expect("it can be looked at") {
+            if let Some(status) = child.try_wait().expect("the process status should be available") {
                 panic!("n{id} ended with {status}");
             }
             Err(format!("n{id} is not ready"))
@@ -89,50 +96,50 @@ impl Places {
         Process { child, control }
     }
 
-    /// Runs it to its end: exit code and what it said.
-    fn end(&self, id: usize, more: &[&str]) -> (i32, String) {
-        run(&mut self.command(id, more))
+    /// Runs a node until it exits, and returns its exit code and standard error.
+    fn run_to_exit(&self, id: usize, extra_args: &[&str]) -> (i32, String) {
+        run(&mut self.command(id, extra_args))
     }
 }
 
 fn run(command: &mut Command) -> (i32, String) {
-    let output = command.stderr(Stdio::piped()).output().expect("it starts");
+    let output = command.stderr(Stdio::piped()).output().expect("the command should run");
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 fn signal(child: &Child, signal: rustix::process::Signal) {
     let pid = rustix::process::Pid::from_child(child);
-    rustix::process::kill_process(pid, signal).expect("it is ours");
+    rustix::process::kill_process(pid, signal).expect("the signal should be sent");
 }
 
-fn exit_of(mut process: Process) -> std::process::ExitStatus {
+fn wait_for_exit(mut process: Process) -> std::process::ExitStatus {
     retry(|| {
-        if let Some(status) = process.child.try_wait().expect("it can be looked at") {
+        if let Some(status) = process.child.try_wait().expect("the process status should be available") {
             return Ok(status);
         }
-        Err("it does not end")
+        Err("the node is still running")
     })
 }
 
-async fn enter(process: &Process, greeting: Greeting) -> Console {
-    let wire = Tcp.dial(&process.control.to_string()).await.expect("it listens");
-    Console::connect(wire, greeting).await.expect("it is let in")
+async fn log_in(process: &Process, greeting: Greeting) -> Console {
+    let wire = Tcp.dial(&process.control.to_string()).await.expect("the connection should succeed");
+    Console::connect(wire, greeting).await.expect("the login should succeed")
 }
 
 fn operator() -> Greeting {
     Greeting::new(Access::Operator, None)
 }
 
-/// Asks one node after another until one does it.
-async fn ask_any(nodes: &BTreeMap<usize, Process>, line: &str) -> ControlReply {
-    let request = match grammar::parse(line).expect("a line") {
+/// Sends a read or write to each node in turn until one of them executes it.
+async fn request_any(nodes: &BTreeMap<usize, Process>, line: &str) -> ControlReply {
+    let request = match grammar::parse(line).expect("the operation should parse") {
         Operation::Submit { command, .. } => ControlRequest::Submit { command },
         Operation::Read { query, .. } => ControlRequest::Read { query, level: Level::Linearizable },
         other => panic!("{other:?}"),
     };
     retry_async(async || {
         for process in nodes.values() {
-            let reply = enter(process, operator()).await.request(request.clone()).await;
+            let reply = log_in(process, operator()).await.request(request.clone()).await;
             match reply {
                 ControlReply::Client(ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }) => return Ok(reply),
                 ControlReply::Client(_) => {}
@@ -152,119 +159,127 @@ fn value(reply: &ControlReply) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn three_processes_elect_keep_what_they_acknowledged_and_end_in_order() {
-    let places = Places::new(3);
-    let mut nodes: BTreeMap<_, _> = (1..=3).map(|id| (id, places.start(id, &["--bootstrap"]))).collect();
+async fn three_nodes_keep_writes_across_kills_and_exit_cleanly() {
+    let cluster = Cluster::new(3);
+    let mut nodes: BTreeMap<_, _> = (1..=3).map(|id| (id, cluster.start(id, &["--bootstrap"]))).collect();
     assert!(matches!(
-        ask_any(&nodes, "submit SET colour green").await,
+        request_any(&nodes, "submit SET colour green").await,
         ControlReply::Client(ClientOutcome::Applied { .. })
     ));
 
-    // A picture may be a moment older than an answer.
+    // Retry, because a node's reported state may lag behind its replies.
     let leader = retry_async(async || {
         let mut leaders = Vec::new();
         for (id, process) in &nodes {
-            let mut console = enter(process, operator()).await;
+            let mut console = log_in(process, operator()).await;
             console.send(&FromConsole::Follow(FollowDetail::Everything { every_ms: 50 })).await;
-            let picture = console.next_state().await;
-            assert_eq!((picture.id, picture.members.len()), (NodeId(*id as u64), 3));
-            leaders.extend(picture.status().is_some_and(|status| status.role == Role::Leader).then_some(*id));
+            let state = console.next_state().await;
+            assert_eq!((state.id, state.members.len()), (NodeId(*id as u64), 3));
+            leaders.extend(state.status().is_some_and(|status| status.role == Role::Leader).then_some(*id));
         }
         if let [leader] = leaders[..] {
             return Ok(leader);
         }
-        Err(format!("{leaders:?} lead"))
+        Err(format!("expected one leader, found {leaders:?}"))
     })
     .await;
 
     for id in [leader, 1, 2, 3] {
-        let killed = nodes.remove(&id).expect("it runs");
+        let killed = nodes.remove(&id).expect("the node should be running");
         signal(&killed.child, rustix::process::Signal::KILL);
-        assert_eq!(exit_of(killed).signal(), Some(9));
-        let restarted = places.start(id, &[]);
+        assert_eq!(wait_for_exit(killed).signal(), Some(9));
+        let restarted = cluster.start(id, &[]);
         nodes.insert(id, restarted);
-        assert!(value(&ask_any(&nodes, "read colour").await).contains("green"), "after n{id} was killed");
+        assert!(value(&request_any(&nodes, "read colour").await).contains("green"), "after n{id} was killed");
         let line = format!("submit SET killed n{id}");
-        assert!(matches!(ask_any(&nodes, &line).await, ControlReply::Client(ClientOutcome::Applied { .. })));
+        assert!(matches!(request_any(&nodes, &line).await, ControlReply::Client(ClientOutcome::Applied { .. })));
     }
     for process in nodes.into_values() {
         signal(&process.child, rustix::process::Signal::TERM);
-        assert_eq!(exit_of(process).code(), Some(0));
+        assert_eq!(wait_for_exit(process).code(), Some(0));
     }
-    let log = fs::read_to_string(places.folder(1).join("raft-tui.log")).expect("a log");
+    let log = fs::read_to_string(cluster.data_dir(1).join("raft-tui.log")).expect("the file should be readable");
     assert!(log.contains("raft-tui node n1 of cluster demo: peers on 127.0.0.1:"), "{log}");
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_with_its_own_exit_code_and_changes_nothing() {
-    let places = Places::new(1);
-    let folder = places.folder(1);
-    let says = |(code, said): (i32, String), expected: i32, words: &str| {
-        assert_eq!(code, expected, "{said}");
-        assert!(said.contains(words), "{said}");
+fn invalid_node_setup_is_refused_with_specific_exit_code() {
+    let cluster = Cluster::new(1);
+    let data_dir = cluster.data_dir(1);
+    let assert_exit = |(code, stderr): (i32, String), expected: i32, message: &str| {
+        assert_eq!(code, expected, "{stderr}");
+        assert!(stderr.contains(message), "{stderr}");
     };
-    says(run(Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("node")), 64, "is missing");
-    says(places.end(1, &["--pace", "warp"]), 64, "--pace");
-    says(places.end(1, &["--nonsense"]), 64, "--nonsense");
-    says(places.end(1, &[]), 76, "--bootstrap");
-    says(places.end(1, &["--bootstrap", "--insecure-i-know", "--tls-ca", "x"]), 64, "tls-cert");
-    assert!(!folder.exists(), "nothing was made");
+    assert_exit(run(Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("node")), 64, "is missing");
+    assert_exit(cluster.run_to_exit(1, &["--pace", "warp"]), 64, "--pace");
+    assert_exit(cluster.run_to_exit(1, &["--nonsense"]), 64, "--nonsense");
+    assert_exit(cluster.run_to_exit(1, &[]), 76, "--bootstrap");
+    assert_exit(cluster.run_to_exit(1, &["--bootstrap", "--insecure-i-know", "--tls-ca", "x"]), 64, "tls-cert");
+    assert!(!data_dir.exists(), "the data directory should not be created");
 
     let open = |listen: &str| {
-        let mut command = places.command(1, &["--bootstrap"]);
-        run(command.args(["--cluster", "other"]).arg("--config").arg(config(&places, listen)))
+        let mut command = cluster.command(1, &["--bootstrap"]);
+        run(command.args(["--cluster", "other"]).arg("--config").arg(config(&cluster, listen)))
     };
-    says(open("bogus = 1"), 78, "node.toml:1: unknown setting `bogus`");
-    says(open("# mine\npace = 7"), 78, "node.toml:2: `pace`");
-    says(open("\nlink-delay = \"7\""), 78, "node.toml:2: `link-delay`");
-    let mut everywhere = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    everywhere.args(["node", "--id", "1", "--peers", "1=127.0.0.1:1", "--bootstrap", "--listen", "127.0.0.1:0"]);
-    everywhere.args(["--control", "0.0.0.0:0", "--data-dir"]).arg(&folder);
-    says(run(&mut everywhere), 78, "--insecure-i-know");
+    assert_exit(open("bogus = 1"), 78, "node.toml:1: unknown setting `bogus`");
+    assert_exit(open("# mine\npace = 7"), 78, "node.toml:2: `pace`");
+    assert_exit(open("\nlink-delay = \"7\""), 78, "node.toml:2: `link-delay`");
+    let mut public = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    public.args(["node", "--id", "1", "--peers", "1=127.0.0.1:1", "--bootstrap", "--listen", "127.0.0.1:0"]);
+    public.args(["--control", "0.0.0.0:0", "--data-dir"]).arg(&data_dir);
+    assert_exit(run(&mut public), 78, "--insecure-i-know");
 
-    let tokens = places.root.path().join("tokens");
-    fs::write(&tokens, format!("chaos cora {}\n", token(3).to_hex())).expect("written");
-    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o644)).expect("set");
-    let tokens = tokens.to_str().expect("text");
-    says(places.end(1, &["--bootstrap", "--token-file", tokens]), 77, "chmod 600");
-    assert!(!folder.exists(), "nothing was made");
+    let tokens = cluster.root.path().join("tokens");
+    fs::write(&tokens, format!("chaos cora {}\n", token(3).to_hex())).expect("the file should be writable");
+    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o644)).expect("the permissions should be set");
+    let tokens = tokens.to_str().expect("the path should be UTF-8");
+    assert_exit(cluster.run_to_exit(1, &["--bootstrap", "--token-file", tokens]), 77, "chmod 600");
+    assert!(!data_dir.exists(), "the data directory should not be created");
 
-    symlink(places.root.path().join("nothing"), &folder).expect("a link");
-    says(places.end(1, &["--bootstrap"]), 73, "dangling symbolic link");
-    fs::remove_file(&folder).expect("removed");
-    fs::create_dir(&folder).expect("made");
-    fs::set_permissions(&folder, fs::Permissions::from_mode(0o777)).expect("set");
-    says(places.end(1, &["--bootstrap"]), 73, "everyone");
-    fs::remove_dir(&folder).expect("removed");
+    symlink(cluster.root.path().join("nothing"), &data_dir).expect("the link should be created");
+    assert_exit(cluster.run_to_exit(1, &["--bootstrap"]), 73, "dangling symbolic link");
+    fs::remove_file(&data_dir).expect("the file should be removed");
+    fs::create_dir(&data_dir).expect("the directory should be created");
+    fs::set_permissions(&data_dir, fs::Permissions::from_mode(0o777)).expect("the permissions should be set");
+    assert_exit(cluster.run_to_exit(1, &["--bootstrap"]), 73, "everyone");
+    fs::remove_dir(&data_dir).expect("the directory should be removed");
 
-    let process = places.start(1, &["--bootstrap"]);
+    let process = cluster.start(1, &["--bootstrap"]);
     #[cfg(target_os = "linux")]
     {
-        let limits = fs::read_to_string(format!("/proc/{}/limits", process.child.id())).expect("Linux tells");
-        let cores = limits.lines().find(|line| line.starts_with("Max core file size")).expect("a limit");
+        let limits =
+            fs::read_to_string(format!("/proc/{}/limits", process.child.id())).expect("/proc should be readable");
+        let cores = limits
+            .lines()
+            .find(|line| line.starts_with("Max core file size"))
+            .expect("the core size limit should be listed");
         assert_eq!(cores.split_whitespace().nth(4), Some("0"), "{cores}");
     }
     drop(process);
-    let mut looked_at = 0;
-    let mut places_to_look = vec![folder.clone()];
-    while let Some(path) = places_to_look.pop() {
-        let about = path.symlink_metadata().expect("it is there");
-        assert_eq!(about.permissions().mode() & 0o077, 0, "{} is open to others", path.display());
-        looked_at += 1;
-        if about.is_dir() {
-            places_to_look.extend(fs::read_dir(&path).expect("ours").map(|entry| entry.expect("ours").path()));
+    let mut checked = 0;
+    let mut pending = vec![data_dir.clone()];
+    while let Some(path) = pending.pop() {
+        let metadata = path.symlink_metadata().expect("the path should exist");
+        assert_eq!(metadata.permissions().mode() & 0o077, 0, "{} is open to others", path.display());
+        checked += 1;
+        if metadata.is_dir() {
+            pending.extend(
+                fs::read_dir(&path)
+                    .expect("the directory should be readable")
+                    .map(|entry| entry.expect("the directory should be readable").path()),
+            );
         }
     }
-    assert!(looked_at > 10, "{looked_at}");
-    says(places.end(1, &["--cluster", "other"]), 76, "does not belong to cluster other");
-    says(places.end(1, &["--chaos"]), 78, "without --chaos");
+    assert!(checked > 10, "{checked}");
+    assert_exit(cluster.run_to_exit(1, &["--cluster", "other"]), 76, "does not belong to cluster other");
+    assert_exit(cluster.run_to_exit(1, &["--chaos"]), 78, "without --chaos");
 }
 
 #[test]
-fn a_node_that_was_paused_says_so_in_its_log() {
-    let places = Places::new(1);
-    let process = places.start(1, &["--bootstrap"]);
-    let log = || fs::read_to_string(places.folder(1).join("raft-tui.log")).unwrap_or_default();
+fn node_logs_that_it_was_paused() {
+    let cluster = Cluster::new(1);
+    let process = cluster.start(1, &["--bootstrap"]);
+    let log = || fs::read_to_string(cluster.data_dir(1).join("raft-tui.log")).unwrap_or_default();
     assert!(!log().contains("was paused for"), "{}", log());
     retry(|| {
         signal(&process.child, rustix::process::Signal::STOP);
@@ -277,117 +292,129 @@ fn a_node_that_was_paused_says_so_in_its_log() {
 }
 
 #[test]
-fn a_folder_in_use_is_left_alone() {
-    let places = Places::new(1);
-    let process = places.start(1, &["--bootstrap", "--cluster-id", "0a"]);
-    let elsewhere = Places::new(1);
+fn node_refuses_data_dir_in_use() {
+    let cluster = Cluster::new(1);
+    let process = cluster.start(1, &["--bootstrap", "--cluster-id", "0a"]);
+    let other_cluster = Cluster::new(1);
     let mut second = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    let port = elsewhere.ports[0];
+    let port = other_cluster.ports[0];
     second.args(["node", "--id", "1", "--peers", &format!("1=127.0.0.1:{port}"), "--listen"]);
     second.args([&format!("127.0.0.1:{port}"), "--control", "127.0.0.1:0", "--cluster-id", "0a", "--data-dir"]);
-    let (code, said) = run(second.arg(places.folder(1)));
-    assert_eq!(code, 73, "{said}");
-    assert!(said.contains("in use"), "{said}");
+    let (code, stderr) = run(second.arg(cluster.data_dir(1)));
+    assert_eq!(code, 73, "{stderr}");
+    assert!(stderr.contains("in use"), "{stderr}");
     signal(&process.child, rustix::process::Signal::TERM);
-    assert_eq!(exit_of(process).code(), Some(0));
+    assert_eq!(wait_for_exit(process).code(), Some(0));
 }
 
-/// All in a file but what a flag says better.
+/// The settings come from a configuration file, except that `--id` overrides the id in the file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn with_certificates_and_tokens_it_is_open_beyond_this_machine() {
-    let places = Places::new(1);
-    let certs = places.root.path().join("certs");
+async fn public_control_port_requires_tls_and_token() {
+    let cluster = Cluster::new(1);
+    let certs = cluster.root.path().join("certs");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    let (code, said) = run(command.args(["certs", "--nodes", "1", "--out"]).arg(&certs).stdout(Stdio::null()));
-    assert_eq!(code, 0, "{said}");
-    let tokens = places.root.path().join("tokens");
-    fs::write(&tokens, format!("operator otto {}\n", token(2).to_hex())).expect("written");
-    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o600)).expect("set");
+    let (code, stderr) = run(command.args(["certs", "--nodes", "1", "--out"]).arg(&certs).stdout(Stdio::null()));
+    assert_eq!(code, 0, "{stderr}");
+    let tokens = cluster.root.path().join("tokens");
+    fs::write(&tokens, format!("operator otto {}\n", token(2).to_hex())).expect("the file should be writable");
+    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o600)).expect("the permissions should be set");
     let tls = |key: &str, name: &str| format!("tls-{key} = {:?}\n", certs.join(name));
     let text = [
         format!("id = 9\nlisten = \"0.0.0.0:0\"\ncontrol = \"0.0.0.0:0\"\nbootstrap = true\ntoken-file = {tokens:?}\n"),
-        format!("data-dir = {:?}\ncluster = \"from-the-file\"\n", places.folder(1)),
+        format!("data-dir = {:?}\ncluster = \"from-the-file\"\n", cluster.data_dir(1)),
         tls("ca", "ca.pem") + &tls("cert", "n1.pem") + &tls("key", "n1.key"),
-        format!("[peers]\n1 = \"127.0.0.1:{}\"\n", places.ports[0]),
+        format!("[peers]\n1 = \"127.0.0.1:{}\"\n", cluster.ports[0]),
     ];
-    let file = config(&places, &text.concat());
+    let file = config(&cluster, &text.concat());
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    command.args(["node", "--id", "1", "--config"]).arg(file).arg("--ready-file").arg(places.ready(1));
-    let process = places.wait(1, command);
+    command.args(["node", "--id", "1", "--config"]).arg(file).arg("--ready-file").arg(cluster.ready(1));
+    let process = cluster.spawn(1, command);
 
     let port = process.control.port();
-    let dial = || async move { Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("it listens") };
+    let dial = || async move { Tcp.dial(&format!("127.0.0.1:{port}")).await.expect("the connection should succeed") };
     let greeting = Greeting::new(Access::Operator, Some(token(2)));
-    assert!(Console::connect(dial().await, greeting.clone()).await.is_err(), "without encryption");
-    let trusting = raft_tui::transport::tls::Tls::load_ca_only(&certs.join("ca.pem")).expect("a CA");
-    let (wire, _) = trusting.connect(dial().await).await.expect("it shows its certificate");
-    let without = Greeting::new(Access::Viewer, None);
-    assert!(Console::connect(wire, without).await.is_err(), "without a token");
-    let (wire, _) = trusting.connect(dial().await).await.expect("it shows its certificate");
-    let console = Console::connect(wire, greeting).await.expect("it is let in");
+    assert!(Console::connect(dial().await, greeting.clone()).await.is_err(), "TLS should be required");
+    let client_tls =
+        raft_tui::transport::tls::Tls::load_ca_only(&certs.join("ca.pem")).expect("the certificates should load");
+    let (wire, _) = client_tls.connect(dial().await).await.expect("the connection should succeed");
+    let anonymous = Greeting::new(Access::Viewer, None);
+    assert!(Console::connect(wire, anonymous).await.is_err(), "a token should be required");
+    let (wire, _) = client_tls.connect(dial().await).await.expect("the connection should succeed");
+    let console = Console::connect(wire, greeting).await.expect("the login should succeed");
     assert_eq!((console.welcome.name.as_str(), console.welcome.insecure), ("from-the-file", false));
     signal(&process.child, rustix::process::Signal::TERM);
-    assert_eq!(exit_of(process).code(), Some(0));
+    assert_eq!(wait_for_exit(process).code(), Some(0));
 }
 
-fn config(places: &Places, text: &str) -> PathBuf {
-    let path = places.root.path().join("node.toml");
-    fs::write(&path, text).expect("written");
+fn config(cluster: &Cluster, text: &str) -> PathBuf {
+    let path = cluster.root.path().join("node.toml");
+    fs::write(&path, text).expect("the file should be writable");
     path
 }
 
-fn everything_in(folder: &Path) -> Vec<u8> {
+fn read_all_files(data_dir: &Path) -> Vec<u8> {
     let mut all = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder").flatten() {
+    for entry in fs::read_dir(data_dir).expect("the directory should be readable").flatten() {
         let path = entry.path();
-        if path.is_dir() { all.extend(everything_in(&path)) } else { all.extend(fs::read(&path).expect("a file")) }
+        if path.is_dir() {
+            all.extend(read_all_files(&path))
+        } else {
+            all.extend(fs::read(&path).expect("the file should be readable"))
+        }
     }
     all
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_console_with_a_token_breaks_a_node_and_the_folder_keeps_no_secret() {
-    let places = Places::new(1);
-    let tokens = places.root.path().join("tokens");
+async fn chaos_token_allows_faults_and_is_never_written_to_data_dir() {
+    let cluster = Cluster::new(1);
+    let tokens = cluster.root.path().join("tokens");
     fs::write(&tokens, format!("chaos cora {}\noperator otto {}\n", token(3).to_hex(), token(2).to_hex()))
-        .expect("written");
-    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o600)).expect("set");
-    let flags = ["--chaos", "--enable-chaos", "--token-file", tokens.to_str().expect("text"), "--log-level", "trace"];
+        .expect("the file should be writable");
+    fs::set_permissions(&tokens, fs::Permissions::from_mode(0o600)).expect("the permissions should be set");
+    let flags = [
+        "--chaos",
+        "--enable-chaos",
+        "--token-file",
+        tokens.to_str().expect("the path should be UTF-8"),
+        "--log-level",
+        "trace",
+    ];
     let flags: Vec<_> = flags.into_iter().chain(["--bootstrap"]).collect();
     let arm = |access| ControlRequest::Arm { access, duration_ms: 60_000, reason: "a test".into() };
-    let breaker = || Greeting::new(Access::Chaos, Some(token(3)));
+    let chaos_greeting = || Greeting::new(Access::Chaos, Some(token(3)));
 
-    let process = places.start(1, &flags);
-    let mut console = enter(&process, breaker()).await;
+    let process = cluster.start(1, &flags);
+    let mut console = log_in(&process, chaos_greeting()).await;
     assert!(console.welcome.chaos);
     console.request(arm(Access::Chaos)).await;
-    let put = console.request(cut(1, 60_000)).await;
-    assert!(matches!(put, ControlReply::Refused { .. }), "n3 is no member: {put:?}");
+    let reply = console.request(cut(1, 60_000)).await;
+    assert!(matches!(reply, ControlReply::Refused { .. }), "n3 is not a member: {reply:?}");
     let crashed = console.request(ControlRequest::Crash).await;
     assert_eq!(crashed, ControlReply::Done("n1 is crashing".into()));
-    assert_eq!(exit_of(process).signal(), Some(9));
+    assert_eq!(wait_for_exit(process).signal(), Some(9));
 
-    let process = places.start(1, &flags);
-    let mut console = enter(&process, breaker()).await;
+    let process = cluster.start(1, &flags);
+    let mut console = log_in(&process, chaos_greeting()).await;
     console.request(arm(Access::Chaos)).await;
     assert!(matches!(console.request(ControlRequest::FailDisk).await, ControlReply::Done(_)));
     let submit = ControlRequest::Submit { command: "SET a 1".into() };
     console.send(&FromConsole::Request { id: 99, if_unchanged: None, request: submit }).await;
-    assert_eq!(exit_of(process).code(), Some(74));
+    assert_eq!(wait_for_exit(process).code(), Some(74));
 
-    let process = places.start(1, &flags);
-    let mut console = enter(&process, Greeting::new(Access::Operator, Some(token(2)))).await;
+    let process = cluster.start(1, &flags);
+    let mut console = log_in(&process, Greeting::new(Access::Operator, Some(token(2)))).await;
     console.request(arm(Access::Operator)).await;
     assert!(
         matches!(console.request(ControlRequest::Crash).await, ControlReply::Refused { .. }),
-        "an operator ends no node"
+        "an operator should not be able to crash a node"
     );
     drop(process);
 
-    let log = fs::read_to_string(places.folder(1).join(audit::FILE)).expect("an audit log");
+    let log = fs::read_to_string(cluster.data_dir(1).join(audit::FILE)).expect("the file should be readable");
     assert!(audit::verify(&log).is_ok(), "{log}");
     assert!(["crash", "fail-disk"].iter().all(|what| log.contains(what)), "{log}");
-    let all = everything_in(&places.folder(1));
+    let all = read_all_files(&cluster.data_dir(1));
     for secret in [token(2), token(3)] {
         let hex = secret.to_hex();
         assert!(!all.windows(64).any(|bytes| bytes.eq_ignore_ascii_case(hex.as_bytes())));
@@ -397,13 +424,13 @@ async fn a_console_with_a_token_breaks_a_node_and_the_folder_keeps_no_secret() {
 }
 
 #[test]
-fn the_log_in_the_data_directory_is_rotated_by_size() {
+fn node_log_is_rotated_by_size() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     for _ in 0..4 {
         nodes.console().good("submit SET a 1");
         nodes.terminate(1);
         let log = fs::OpenOptions::new().write(true).open(nodes.path("n1/raft-tui.log"));
-        log.and_then(|log| log.set_len(16 << 20)).expect("a file of our own");
+        log.and_then(|log| log.set_len(16 << 20)).expect("the file should be writable");
         nodes.start_all();
     }
     nodes.console().good("submit SET a 1");

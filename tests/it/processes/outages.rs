@@ -1,4 +1,5 @@
-//! What programs and scripts are told while nodes are frozen, gone or not there yet.
+//! Tests the output and exit codes that scripts see while nodes are frozen, dead or not yet
+//! started.
 
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
@@ -12,7 +13,7 @@ use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::{eventually, until};
 
-/// A running `raft-tui client`. Killed when it is dropped.
+/// A `raft-tui client` process, which is killed on drop.
 struct Client {
     child: Child,
     input: Option<ChildStdin>,
@@ -24,46 +25,46 @@ impl Client {
         let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(["client", "--jsonl", "--endpoints", &endpoints.join(",")]);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let answers = BufReader::new(child.stdout.take().expect("piped")).lines();
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the process should start");
+        let answers = BufReader::new(child.stdout.take().expect("the stream should be piped")).lines();
         Self { input: child.stdin.take(), child, answers }
     }
 
-    fn say(&mut self, line: &str) {
-        writeln!(self.input.as_mut().expect("it is open"), "{line}").expect("it reads");
+    fn send(&mut self, line: &str) {
+        writeln!(self.input.as_mut().expect("stdin should be open"), "{line}").expect("stdin should be open");
     }
 
     fn answer(&mut self) -> Value {
-        let line = self.answers.next().expect("each line is answered").expect("it is text");
+        let line = self.answers.next().expect("the client should answer").expect("the output should be UTF-8");
         serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line}: {error}"))
     }
 
     fn ask(&mut self, line: &str) -> Value {
-        self.say(line);
+        self.send(line);
         self.answer()
     }
 
     fn end(&mut self) -> ExitStatus {
         drop(self.input.take());
-        self.child.wait().expect("it ends")
+        self.child.wait().expect("the process should exit")
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        // It may have ended.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Three nodes with a leader: the nodes, their control ports, and who leads.
-fn led(root: &std::path::Path) -> (Vec<Running>, Vec<u16>, usize) {
+/// Starts three nodes, and returns their processes, their control ports and the leader's id.
+fn start_cluster(root: &std::path::Path) -> (Vec<Running>, Vec<u16>, usize) {
     let members = three(root, &[]);
     let running = members.values().map(Member::start).collect();
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     write(&controls, "city", "Oslo");
-    let leader = until("somebody leads", || {
+    let leader = until("a leader", || {
         let status = status(&controls);
         (1..=3).find(|id| node(&status, *id)["role"] == "leader")
     });
@@ -71,20 +72,20 @@ fn led(root: &std::path::Path) -> (Vec<Running>, Vec<u16>, usize) {
 }
 
 #[test]
-fn a_read_leaves_a_leader_that_stands_still() {
-    let root = tempfile::tempdir().expect("a folder");
-    let (running, controls, leader) = led(root.path());
+fn client_fails_over_from_frozen_leader() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let (running, controls, leader) = start_cluster(root.path());
     let mut client = Client::start(&controls);
     assert_eq!(client.ask(r#"{"op":1,"f":"get","k":"city"}"#)["r"], "Oslo");
     running[leader - 1].signal(Signal::STOP);
-    // It would be over long before this if the new leader were not asked.
+    // The read can only succeed if the client switches to the new leader.
     let read = client.ask(r#"{"op":2,"f":"get","k":"city","timeout_ms":60000}"#);
     assert_eq!((&read["e"], &read["r"]), (&"ok".into(), &"Oslo".into()), "{read}");
     assert_ne!(read["n"], format!("n{leader}"), "{read}");
-    // Arming does not wait for it either.
+    // The first write arms the session, which must not wait for the frozen node.
     let write = client.ask(r#"{"op":3,"f":"set","k":"city","a":"Bergen","timeout_ms":60000}"#);
     assert_eq!(write["e"], "ok", "{write}");
-    // Nor does a wait: this one is over before the silence of a node is believed.
+    // `wait leader` must succeed before the frozen node is declared unreachable.
     let output = ask("ctl", &controls, &["wait", "leader", "--timeout", "4s"]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
     running[leader - 1].signal(Signal::CONT);
@@ -92,76 +93,77 @@ fn a_read_leaves_a_leader_that_stands_still() {
 }
 
 #[test]
-fn a_client_may_be_there_before_its_cluster_and_answers_until_it_is_ended() {
-    let root = tempfile::tempdir().expect("a folder");
+fn client_answers_before_cluster_starts_and_on_sigterm() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
     let members = three(root.path(), &[]);
     let controls: Vec<_> = members.values().map(|member| member.control).collect();
     let mut client = Client::start(&controls);
     let early = client.ask(r#"{"op":1,"f":"set","k":"a","a":"1","timeout_ms":200}"#);
-    assert_eq!((&early["op"], &early["e"]), (&1.into(), &"fail".into()), "nothing was sent: {early}");
+    assert_eq!((&early["op"], &early["e"]), (&1.into(), &"fail".into()), "an unsent write should fail: {early}");
     let running: Vec<_> = members.values().map(Member::start).collect();
     let late = client.ask(r#"{"op":2,"f":"set","k":"a","a":"2","timeout_ms":60000}"#);
     assert_eq!(late["e"], "ok", "{late}");
     for member in &running {
         member.signal(Signal::STOP);
     }
-    client.say(r#"{"op":3,"f":"set","k":"a","a":"3","timeout_ms":60000}"#);
-    // The line before is read once this one is answered.
+    client.send(r#"{"op":3,"f":"set","k":"a","a":"3","timeout_ms":60000}"#);
+    // Lines are read in order, so the answer to this line proves that the previous one was read.
     let wrong = client.ask("nonsense");
     assert_eq!(wrong["line"], 4, "{wrong}");
-    kill_process(Pid::from_child(&client.child), Signal::TERM).expect("it runs");
+    kill_process(Pid::from_child(&client.child), Signal::TERM).expect("the signal should be sent");
     let last = client.answer();
     assert!(last["op"] == 3 && last["e"] != "ok", "{last}");
     assert_eq!(client.end().code(), Some(1));
 }
 
 #[test]
-fn a_named_node_is_found_among_several_addresses() {
-    let root = tempfile::tempdir().expect("a folder");
-    let (_running, controls, _) = led(root.path());
+fn read_via_finds_node_among_several_endpoints() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let (_running, controls, _) = start_cluster(root.path());
     for round in 0..3 {
         for via in ["n1", "n2", "n3"] {
             let output = ask("read", &controls, &["city", "--via", via]);
-            let said = String::from_utf8_lossy(&output.stderr);
-            assert_eq!(output.stdout, b"Oslo\n", "{via}, round {round}: {said}");
+            let printed = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.stdout, b"Oslo\n", "{via}, round {round}: {printed}");
         }
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_timeout_holds_for_answers_and_for_what_is_waited_for() {
-    let root = tempfile::tempdir().expect("a folder");
-    let (mut running, controls, _) = led(root.path());
+fn timeout_flag_applies_to_requests_and_waits() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let (mut running, controls, _) = start_cluster(root.path());
     running.truncate(1);
-    let timed = |verb: &str, more: &[&str]| {
-        let began = Instant::now();
-        let output = ask(verb, &controls, more);
-        assert_eq!(output.status.code(), Some(1), "{verb} {more:?}");
-        let said = [output.stdout, output.stderr].concat();
-        (began.elapsed(), String::from_utf8_lossy(&said).into_owned())
+    let timed = |verb: &str, extra_args: &[&str]| {
+        let started = Instant::now();
+        let output = ask(verb, &controls, extra_args);
+        assert_eq!(output.status.code(), Some(1), "{verb} {extra_args:?}");
+        let printed = [output.stdout, output.stderr].concat();
+        (started.elapsed(), String::from_utf8_lossy(&printed).into_owned())
     };
     for command in [["submit", "SET a 1"], ["read", "city"]] {
-        let (took, said) = timed(command[0], &[command[1], "--timeout", "3s"]);
-        assert!(took >= Duration::from_secs(3), "{command:?} gave up after {took:?}: {said}");
+        let (took, printed) = timed(command[0], &[command[1], "--timeout", "3s"]);
+        assert!(took >= Duration::from_secs(3), "{command:?} gave up after {took:?}: {printed}");
     }
-    let (_, said) = timed("ctl", &["wait", "leader", "--timeout", "1s"]);
-    assert!(said.contains("not met within 1 s"), "{said}");
-    let (_, said) = timed("ctl", &["wait", "leader", "timeout", "2s", "--timeout", "1s"]);
-    assert!(said.contains("not met within 2 s"), "what is in the line counts: {said}");
+    let (_, printed) = timed("ctl", &["wait", "leader", "--timeout", "1s"]);
+    assert!(printed.contains("not met within 1 s"), "{printed}");
+    let (_, printed) = timed("ctl", &["wait", "leader", "timeout", "2s", "--timeout", "1s"]);
+    assert!(printed.contains("not met within 2 s"), "the operation's timeout should override the flag: {printed}");
 }
 
 #[test]
-fn a_status_of_an_attached_cluster_has_what_was_acknowledged_before() {
-    let root = tempfile::tempdir().expect("a folder");
-    let (_running, controls, _) = led(root.path());
+fn attached_status_includes_acknowledged_writes() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let (_running, controls, _) = start_cluster(root.path());
     let script = root.path().join("script");
-    std::fs::write(&script, "submit SET a 1\nstatus\n".repeat(10)).expect("written");
-    let script = script.to_str().expect("text");
+    std::fs::write(&script, "submit SET a 1\nstatus\n".repeat(10)).expect("the file should be writable");
+    let script = script.to_str().expect("the path should be UTF-8");
     let output = ask("ctl", &controls, &["--script", script, "--arm", "a test", "-o", "json"]);
-    let (mut newest, mut seen) = (0, 0);
-    for line in String::from_utf8(output.stdout).expect("it is text").lines() {
-        let answer: Value = serde_json::from_str(line).expect("it is JSON");
+    let mut newest = 0;
+    let mut seen = 0;
+    for line in String::from_utf8(output.stdout).expect("the output should be UTF-8").lines() {
+        let answer: Value = serde_json::from_str(line).expect("the JSON should parse");
         newest = newest.max(answer["index"].as_u64().unwrap_or(0));
         if let Some(nodes) = answer["status"]["nodes"].as_array() {
             let commit = nodes.iter().filter_map(|node| node["commit"].as_u64()).max();
@@ -173,15 +175,15 @@ fn a_status_of_an_attached_cluster_has_what_was_acknowledged_before() {
 }
 
 #[test]
-fn what_ends_with_its_command_does_not_say_that_it_lasts() {
+fn ctl_faults_require_hold_flag_and_report_real_duration() {
     let nodes = Nodes::start(3, true);
-    let ctl = |more: &[&str]| {
+    let ctl = |extra_args: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos")]);
-        let output = command.args(["--arm", "a test", "--yes"]).args(more).stdin(Stdio::null()).output();
-        let output = output.expect("it starts");
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&said).into_owned())
+        let output = command.args(["--arm", "a test", "--yes"]).args(extra_args).stdin(Stdio::null()).output();
+        let output = output.expect("the command should run");
+        let printed = [output.stdout, output.stderr].concat();
+        (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&printed).into_owned())
     };
     assert_eq!(ctl(&["wait", "leader"]).0, 0);
     for line in [
@@ -194,125 +196,137 @@ fn what_ends_with_its_command_does_not_say_that_it_lasts() {
         "skew-clock n3 2",
         "fill-disk n3",
     ] {
-        let (code, said) = ctl(&[line]);
-        assert!(code == 64 && said.contains("--hold 30s"), "{line}: {code} {said}");
+        let (code, printed) = ctl(&[line]);
+        assert!(code == 64 && printed.contains("--hold 30s"), "{line}: {code} {printed}");
     }
     assert_eq!(ctl(&["isolate n3", "--hold", "0s"]).0, 64);
-    // A zero ends what the session did itself, and says so where it is somebody else's.
+    // A delay of zero only removes the session's own fault. For another session's fault, it fails
+    // with a hint.
     let mut held = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
     held.args(["ctl", "--endpoints", &nodes.address(1), "--token-file", &nodes.token("chaos"), "--arm", "a test"]);
-    let mut held =
-        held.args(["--yes", "slow-disk n3 20ms", "--hold", "60s"]).stdin(Stdio::null()).spawn().expect("it starts");
-    eventually!(ctl(&["status"]).1.contains("slow-disk n3 20ms"), "the fault is never there");
-    let (code, said) = ctl(&["slow-disk n3 0ms"]);
-    assert!(code == 1 && said.contains("use `heal` to remove it"), "{code}: {said}");
+    let mut held = held
+        .args(["--yes", "slow-disk n3 20ms", "--hold", "60s"])
+        .stdin(Stdio::null())
+        .spawn()
+        .expect("the process should start");
+    eventually!(ctl(&["status"]).1.contains("slow-disk n3 20ms"), "the fault did not appear");
+    let (code, printed) = ctl(&["slow-disk n3 0ms"]);
+    assert!(code == 1 && printed.contains("use `heal` to remove it"), "{code}: {printed}");
     assert!(ctl(&["status"]).1.contains("slow-disk n3 20ms"));
-    held.kill().expect("it runs");
-    held.wait().expect("it ends");
+    held.kill().expect("the signal should be sent");
+    held.wait().expect("the process should exit");
     ctl(&["heal"]);
-    let (code, said) = ctl(&["isolate n3", "--hold", "2s"]);
-    assert!(code == 0 && said.contains("for 2 s"), "{said}");
+    let (code, printed) = ctl(&["isolate n3", "--hold", "2s"]);
+    assert!(code == 0 && printed.contains("for 2 s"), "{printed}");
     let script = nodes.path("script");
-    std::fs::write(&script, "isolate n3\nstatus\n").expect("written");
-    let (code, said) = ctl(&["--script", script.to_str().expect("text")]);
-    assert!(code == 0 && said.contains("until this command exits") && !said.contains("for 60 s"), "{said}");
+    std::fs::write(&script, "isolate n3\nstatus\n").expect("the file should be writable");
+    let (code, printed) = ctl(&["--script", script.to_str().expect("the path should be UTF-8")]);
+    assert!(code == 0 && printed.contains("until this command exits") && !printed.contains("for 60 s"), "{printed}");
 }
 
 #[test]
-fn a_swap_that_was_not_made_fails_its_script() {
+fn failed_compare_and_swap_exits_with_1() {
     let run = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         let output = command.args(arguments).args(["--endpoints", "lab:1"]).stdin(Stdio::null()).output();
-        let output = output.expect("it starts");
+        let output = output.expect("the command should run");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };
     assert_eq!(run(&["submit", "CAS", "lock", "NONE", "me"]), (Some(0), "swapped\n".into()));
     assert_eq!(run(&["submit", "CAS", "lock", "other", "me"]).0, Some(1));
-    let (code, said) = run(&["submit", "CAS", "lock", "other", "me", "-o", "json"]);
-    assert!(code == Some(1) && said.contains("\"swapped\":false"), "{said}");
-    let (code, said) = run(&["ctl", "submit", "CAS", "lock", "other", "me", "-o", "json"]);
-    assert!(code == Some(1) && said.contains("\"ok\":false") && said.contains("\"swapped\":false"), "{said}");
+    let (code, printed) = run(&["submit", "CAS", "lock", "other", "me", "-o", "json"]);
+    assert!(code == Some(1) && printed.contains("\"swapped\":false"), "{printed}");
+    let (code, printed) = run(&["ctl", "submit", "CAS", "lock", "other", "me", "-o", "json"]);
+    assert!(code == Some(1) && printed.contains("\"ok\":false") && printed.contains("\"swapped\":false"), "{printed}");
     let script = "submit SET s text\nsubmit INCR s\n";
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("script");
-    std::fs::write(&file, script).expect("written");
-    let (code, said) = run(&["ctl", "--script", file.to_str().expect("text"), "-o", "jsonl"]);
-    assert!(code == Some(1) && said.contains("\"code\":\"rejected\""), "{code:?} {said}");
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("script");
+    std::fs::write(&file, script).expect("the file should be writable");
+    let (code, printed) = run(&["ctl", "--script", file.to_str().expect("the path should be UTF-8"), "-o", "jsonl"]);
+    assert!(code == Some(1) && printed.contains("\"code\":\"rejected\""), "{code:?} {printed}");
 }
 
-/// `| head -1` has all that it wants, whatever is asked.
+/// Any command may be piped into a reader that exits early, such as `head -1`.
 #[test]
-fn a_reader_that_has_enough_is_no_error() {
-    for words in ["theme list", "theme show nord", "drill list", "drill show quick", "scene list", "config show", "man"]
+fn closed_stdout_is_not_an_error_for_listings() {
+    for line in ["theme list", "theme show nord", "drill list", "drill show quick", "scene list", "config show", "man"]
     {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        let mut child =
-            command.args(words.split(' ')).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+        let mut child = command
+            .args(line.split(' '))
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("the process should start");
         drop(child.stdout.take());
-        let output = child.wait_with_output().expect("it ends");
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(!said.contains("pipe") && output.status.code() != Some(74), "{words}: {said}");
+        let output = child.wait_with_output().expect("the process should exit");
+        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(!printed.contains("pipe") && output.status.code() != Some(74), "{line}: {printed}");
     }
 }
 
-/// What is on standard output is a value: `value=$(raft-tui read key) && …` goes on only with one.
+/// A missing key must fail with empty output, so that `value=$(raft-tui read key)` is safe in
+/// scripts.
 #[test]
-fn what_does_not_exist_is_no_answer() {
+fn missing_key_node_or_entry_fails_with_empty_stdout() {
     let run = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         let output = command.args(arguments).args(["--endpoints", "lab:1"]).stdin(Stdio::null()).output();
-        let output = output.expect("it starts");
-        let text = |bytes| String::from_utf8(bytes).expect("it is text");
+        let output = output.expect("the command should run");
+        let text = |bytes| String::from_utf8(bytes).expect("the output should be UTF-8");
         (output.status.code(), text(output.stdout), text(output.stderr))
     };
     let missing = (Some(1), String::new(), "(no such key)\n".to_owned());
     assert_eq!(run(&["read", "nokey"]), missing);
     assert_eq!(run(&["read", "nokey", "--raw"]), missing);
-    let (code, said, _) = run(&["read", "nokey", "-o", "json"]);
-    assert!(code == Some(1) && said.contains("\"r\":null"), "{said}");
-    for about in [&["n9"][..], &["entry", "99"]] {
-        let (code, out, err) = run(&[&["why"], about].concat());
-        assert!(code == Some(1) && out.is_empty() && err.starts_with("there is no "), "{about:?}: {out} {err}");
-        let (code, out, _) = run(&[&["ctl", "why"], about].concat());
-        assert!(code == Some(1) && out.starts_with("! why "), "{about:?}: {out}");
+    let (code, printed, _) = run(&["read", "nokey", "-o", "json"]);
+    assert!(code == Some(1) && printed.contains("\"r\":null"), "{printed}");
+    for topic in [&["n9"][..], &["entry", "99"]] {
+        let (code, out, err) = run(&[&["why"], topic].concat());
+        assert!(code == Some(1) && out.is_empty() && err.starts_with("there is no "), "{topic:?}: {out} {err}");
+        let (code, out, _) = run(&[&["ctl", "why"], topic].concat());
+        assert!(code == Some(1) && out.starts_with("! why "), "{topic:?}: {out}");
     }
     assert_eq!(run(&["why", "n1"]).0, Some(0));
-    // An operation's line says what it is about, so it is no value.
-    let (code, said, _) = run(&["ctl", "read", "nokey"]);
-    assert!(code == Some(0) && said.starts_with("= read nokey: (no such key)"), "{said}");
+    // `ctl` prints a transcript rather than a bare value, so a missing key is not an error.
+    let (code, printed, _) = run(&["ctl", "read", "nokey"]);
+    assert!(code == Some(0) && printed.starts_with("= read nokey: (no such key)"), "{printed}");
 }
 
-/// Processes report what they do to their links a moment later.
+/// Child processes report link changes with a delay, so a healed fault may briefly appear active.
 #[test]
-fn what_was_healed_is_in_nobodys_way() {
+fn commands_succeed_immediately_after_heal() {
     let mut console = Program::start(&["--processes", "--nodes", "3", "--pace", "real"]);
     for (fault, line) in [("isolate all", "wait leader"), ("partition n1/n2/n3", "submit SET a 1")] {
         console.all_good(&["wait converged", fault]);
-        until("nobody leads", || console.good("status")["status"]["cluster"]["leader"].is_null().then_some(()));
+        until("the leader to step down", || {
+            console.good("status")["status"]["cluster"]["leader"].is_null().then_some(())
+        });
         console.all_good(&["heal", line]);
     }
     console.good("quit");
 }
 
 #[test]
-fn who_is_not_let_in_is_told_why_once_and_a_client_for_each_line() {
+fn missing_token_is_reported_once_and_fails_each_client_request() {
     let nodes = Nodes::start(3, true);
     let endpoints = [1, 2, 3].map(|id| nodes.address(id)).join(",");
     let run = |arguments: &[&str], input: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(arguments).args(["--endpoints", &endpoints]).stdin(Stdio::piped());
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-        // One that reads nothing may have ended.
-        let _ = child.stdin.take().expect("piped").write_all(input.as_bytes());
-        let output = child.wait_with_output().expect("it ends");
-        let text = |bytes| String::from_utf8(bytes).expect("it is text");
+        let mut child =
+            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the process should start");
+        // Ignore write errors, because the program may exit without reading its input.
+        let _ = child.stdin.take().expect("the stream should be piped").write_all(input.as_bytes());
+        let output = child.wait_with_output().expect("the process should exit");
+        let text = |bytes| String::from_utf8(bytes).expect("the output should be UTF-8");
         (output.status.code(), text(output.stdout), text(output.stderr))
     };
-    let (code, _, said) = run(&["status"], "");
-    assert!(code == Some(77) && said.matches("it requires a token").count() == 1, "{said}");
+    let (code, _, printed) = run(&["status"], "");
+    assert!(code == Some(77) && printed.matches("it requires a token").count() == 1, "{printed}");
     let lines = "{\"op\":1,\"f\":\"get\",\"k\":\"a\"}\n{\"op\":2,\"f\":\"set\",\"k\":\"a\",\"a\":\"1\"}\n";
-    let (code, answers, said) = run(&["client", "--jsonl"], lines);
-    assert!(code == Some(77) && said.matches("it requires a token").count() == 1, "{said}");
+    let (code, answers, printed) = run(&["client", "--jsonl"], lines);
+    assert!(code == Some(77) && printed.matches("it requires a token").count() == 1, "{printed}");
     assert_eq!(
         answers.lines().filter(|line| line.contains("\"fail\"") && line.contains("a token")).count(),
         2,

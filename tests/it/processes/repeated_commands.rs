@@ -1,4 +1,5 @@
-//! Commands tell what is known of their outcome, and can be run again after they were interrupted or have finished.
+//! Tests that commands report their outcome accurately, and are safe to repeat after an
+//! interruption or a success.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -7,19 +8,19 @@ use serde_json::Value;
 
 use crate::support::members::{Member, ask};
 use crate::support::nodes::{Nodes, PROGRAM};
-use crate::support::trio::Cluster;
+use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
-/// The exit code, and everything that the command printed.
+/// Runs a command, and returns its exit code and combined output.
 fn run(command: &mut Command) -> (Option<i32>, String) {
-    let output = command.output().expect("it runs");
+    let output = command.output().expect("the command should run");
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 fn succeed(command: &mut Command) -> String {
-    let (code, said) = run(command);
-    assert_eq!(code, Some(0), "{said}");
-    said
+    let (code, printed) = run(command);
+    assert_eq!(code, Some(0), "{printed}");
+    printed
 }
 
 fn ctl(nodes: &Nodes, operation: &str) -> Command {
@@ -29,12 +30,12 @@ fn ctl(nodes: &Nodes, operation: &str) -> Command {
 }
 
 fn cluster_status(nodes: &Nodes) -> Value {
-    let output = nodes.command("status").args(["-o", "json"]).output().expect("it runs");
+    let output = nodes.command("status").args(["-o", "json"]).output().expect("the command should run");
     serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()["cluster"].clone()
 }
 
 #[test]
-fn an_interrupted_replacement_continues_and_a_finished_one_succeeds() {
+fn member_replace_resumes_after_interruption_and_is_idempotent() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     console.good("submit SET a 1");
@@ -44,9 +45,10 @@ fn an_interrupted_replacement_continues_and_a_finished_one_succeeds() {
     until("n4 has joined", || nodes.log(new).contains("waiting to be added").then_some(()));
     nodes.kill(new);
     let replace = format!("member replace n3 n4 {address}");
-    let mut first = ctl(&nodes, &replace).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+    let mut first =
+        ctl(&nodes, &replace).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start");
     until("n4 is a learner", || (cluster_status(&nodes)["members"] == 4).then_some(()));
-    first.kill().and_then(|()| first.wait()).expect("a process of our own");
+    first.kill().and_then(|()| first.wait()).expect("the signal should be sent");
 
     nodes.restart(new);
     for operation in [&replace, &replace, &format!("member add n4 {address}"), "member remove n3", "member promote n4"]
@@ -54,34 +56,34 @@ fn an_interrupted_replacement_continues_and_a_finished_one_succeeds() {
         succeed(&mut ctl(&nodes, operation));
     }
     assert_eq!(cluster_status(&nodes)["voters"], serde_json::json!(["n1", "n2", "n4"]));
-    let (code, said) = run(&mut ctl(&nodes, &format!("member add n5 {} learner", nodes.peer_address(1))));
-    assert!(code == Some(1) && said.contains("is the address of n1"), "{said}");
-    let (code, said) = run(&mut ctl(&nodes, "member add n4 127.0.0.1:1"));
-    assert!(code == Some(1) && said.contains("already a member"), "{said}");
+    let (code, printed) = run(&mut ctl(&nodes, &format!("member add n5 {} learner", nodes.peer_address(1))));
+    assert!(code == Some(1) && printed.contains("is the address of n1"), "{printed}");
+    let (code, printed) = run(&mut ctl(&nodes, "member add n4 127.0.0.1:1"));
+    assert!(code == Some(1) && printed.contains("already a member"), "{printed}");
 }
 
 #[test]
-fn a_change_that_is_in_a_log_is_never_called_refused() {
+fn uncommitted_member_change_is_reported_as_timeout() {
     let nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     console.good("submit SET a 1");
     console.good("wait converged");
     console.good("stall-disk all");
     let add = ["--arm", "test", "--timeout", "3s", "-o", "json", "member add n4 127.0.0.1:1 learner"];
-    let (code, said) = run(nodes.command("ctl").args(add));
-    assert!(code == Some(1) && said.contains("\"timed_out\""), "{said}");
+    let (code, printed) = run(nodes.command("ctl").args(add));
+    assert!(code == Some(1) && printed.contains("\"timed_out\""), "{printed}");
 }
 
 #[test]
-fn a_transfer_through_one_follower_waits_for_the_leader() {
+fn transfer_through_follower_waits_for_leader_connection() {
     let cluster = Cluster::start();
     for _ in 0..3 {
         let follower = if cluster.stand().0 == "n1" { 2 } else { 1 };
         let output =
             ask("ctl", &[cluster.control(follower)], &["transfer", &format!("n{follower}"), "--arm", "test", "--yes"]);
-        let said = String::from_utf8_lossy(&output.stdout);
+        let printed = String::from_utf8_lossy(&output.stdout);
         assert!(
-            said.contains("transfer") && !said.contains("there is no leader") && !said.contains("arm first"),
+            printed.contains("transfer") && !printed.contains("there is no leader") && !printed.contains("arm first"),
             "{output:?}"
         );
         cluster.settled();
@@ -89,7 +91,7 @@ fn a_transfer_through_one_follower_waits_for_the_leader() {
 }
 
 #[test]
-fn endpoints_of_two_clusters_take_no_write_and_answer_no_read() {
+fn endpoints_of_two_clusters_are_refused_for_reads_and_writes() {
     let cluster = Cluster::still();
     let alone = |id: u64| {
         let member = cluster.members[&id].clone();
@@ -100,31 +102,32 @@ fn endpoints_of_two_clusters_take_no_write_and_answer_no_read() {
     for control in both {
         crate::support::members::write(&[control], "a", "1");
     }
-    for (verb, words) in [("submit", "SET a 2"), ("read", "a")] {
+    for (verb, argument) in [("submit", "SET a 2"), ("read", "a")] {
         let refused = until("both nodes answer in time", || {
-            Some(ask(verb, &both, &[words])).filter(|done| !done.status.success())
+            Some(ask(verb, &both, &[argument])).filter(|output| !output.status.success())
         });
         assert!(String::from_utf8_lossy(&refused.stderr).contains("different clusters"), "{refused:?}");
     }
 }
 
 #[test]
-fn large_replies_leave_no_outcome_unknown() {
+fn client_receives_all_of_many_large_replies() {
     let nodes = Nodes::start(1, &[]);
     succeed(nodes.command("submit").args(["SET", "big", &"x".repeat(65_000)]));
     let line = |op| format!("{{\"op\":{op},\"f\":\"cas\",\"k\":\"big\",\"a\":[\"y\",\"z\"]}}\n");
-    fs::write(nodes.path("input"), (0..600).map(line).collect::<String>()).expect("a file of our own");
-    let input = fs::File::open(nodes.path("input")).expect("it was just written");
-    let said = succeed(nodes.command("client").args(["--jsonl", "--timeout", "60s"]).stdin(input));
-    assert_eq!(said.matches("\"e\":\"ok\"").count(), 600);
+    fs::write(nodes.path("input"), (0..600).map(line).collect::<String>()).expect("the file should be writable");
+    let input = fs::File::open(nodes.path("input")).expect("the file should open");
+    let printed = succeed(nodes.command("client").args(["--jsonl", "--timeout", "60s"]).stdin(input));
+    assert_eq!(printed.matches("\"e\":\"ok\"").count(), 600);
 }
 
 #[test]
 fn save_restore_and_recover_can_be_repeated() {
     let mut nodes = Nodes::start(1, &[]);
     succeed(nodes.command("submit").args(["SET", "a", "1"]));
-    let (backup, abandoned) = (nodes.path("backup"), nodes.path("backupAb12Cd.raft-tui-partial"));
-    fs::write(&abandoned, "half").expect("a file of our own");
+    let backup = nodes.path("backup");
+    let abandoned = nodes.path("backupAb12Cd.raft-tui-partial");
+    fs::write(&abandoned, "half").expect("the file should be writable");
     let save = || {
         let mut command = Command::new(PROGRAM);
         command.args(["snapshot", "save", "--endpoints", &nodes.endpoints()]).arg(&backup);
@@ -140,9 +143,10 @@ fn save_restore_and_recover_can_be_repeated() {
     restore();
     let parts = ["snap", "db", "mark", "origin", "fence"];
     for in_place in 0..=parts.len() {
-        fs::create_dir(restored.join("founding.tmp")).expect("a directory of our own");
+        fs::create_dir(restored.join("founding.tmp")).expect("the directory should be created");
         for part in &parts[in_place..] {
-            fs::rename(restored.join(part), restored.join("founding.tmp").join(part)).expect("a file of our own");
+            fs::rename(restored.join(part), restored.join("founding.tmp").join(part))
+                .expect("the rename should succeed");
         }
         restore();
         assert!(parts.iter().all(|part| restored.join(part).exists()), "after {in_place} renames");
@@ -152,9 +156,9 @@ fn save_restore_and_recover_can_be_repeated() {
     for _ in 0..2 {
         succeed(Command::new(PROGRAM).args(["recover", "--as-only-member", "--yes", "-d"]).arg(nodes.path("n1")));
     }
-    fs::remove_dir_all(nodes.path("n1")).expect("a directory of our own");
-    fs::rename(nodes.path("n1.recovered"), nodes.path("n1")).expect("a directory of our own");
-    // With the name that the cluster had before.
+    fs::remove_dir_all(nodes.path("n1")).expect("the directory should be removed");
+    fs::rename(nodes.path("n1.recovered"), nodes.path("n1")).expect("the rename should succeed");
+    // The recovered node starts with the original cluster name.
     nodes.restart(1);
     assert_eq!(succeed(nodes.command("read").args(["a", "--timeout", "60s"])), "2\n");
 }

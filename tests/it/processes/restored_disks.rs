@@ -1,4 +1,4 @@
-//! Disks that were wiped, restored from a volume snapshot or damaged, and settings that changed between two starts.
+//! Tests restarts after a disk was wiped, rolled back or damaged, or after the settings changed.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::support::members::{Member, alarm, ask, copy, node, read, status};
-use crate::support::trio::Cluster;
+use crate::support::three_nodes::Cluster;
 use crate::support::wait::until;
 
 fn leader(cluster: &Cluster) -> u64 {
-    cluster.stand().0.as_str().and_then(|id| id.strip_prefix('n')?.parse().ok()).expect("a node leads")
+    cluster.stand().0.as_str().and_then(|id| id.strip_prefix('n')?.parse().ok()).expect("there should be a leader")
 }
 
 fn exit_code_of_check(cluster: &Cluster) -> Option<i32> {
@@ -18,15 +18,16 @@ fn exit_code_of_check(cluster: &Cluster) -> Option<i32> {
 }
 
 #[test]
-fn the_only_node_with_acknowledged_writes_halts_and_keeps_them() {
+fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
     let mut cluster = Cluster::start();
     let intact = leader(&cluster);
-    let (restored, away) = (intact % 3 + 1, (intact + 1) % 3 + 1);
+    let restored = intact % 3 + 1;
+    let stopped = (intact + 1) % 3 + 1;
     let snapshot = cluster.root.path().join("snapshot");
     cluster.running[&restored].signal(Signal::STOP);
     copy(&cluster.members[&restored].dir, &snapshot);
     cluster.running[&restored].signal(Signal::CONT);
-    cluster.terminate(away);
+    cluster.terminate(stopped);
     cluster.write("acknowledged");
     until("the intact node has applied the write", || {
         let local = ["acknowledged", "--level", "local", "--via", &format!("n{intact}")];
@@ -34,35 +35,39 @@ fn the_only_node_with_acknowledged_writes_halts_and_keeps_them() {
     });
     cluster.running.remove(&restored);
     cluster.terminate(intact);
-    cluster.members.get_mut(&restored).expect("one of three").dir = snapshot;
+    cluster.members.get_mut(&restored).expect("the node should exist").dir = snapshot;
     cluster.run(restored);
-    cluster.run(away);
+    cluster.run(stopped);
     cluster.write("other");
 
     let intact = cluster.members[&intact].clone();
-    let (code, said) = intact.end(&[]);
-    assert!(code == Some(70) && said.contains("is committed here"), "{code:?}: {said}");
+    let (code, stderr) = intact.end(&[]);
+    assert!(code == Some(70) && stderr.contains("is committed here"), "{code:?}: {stderr}");
     until("check is CRITICAL", || (exit_code_of_check(&cluster) == Some(2)).then_some(()));
-    let (code, said) = intact.end(&[]);
-    assert!(code == Some(70) && said.contains("is committed here") && said.contains("/halted"), "{code:?}: {said}");
+    let (code, stderr) = intact.end(&[]);
+    assert!(
+        code == Some(70) && stderr.contains("is committed here") && stderr.contains("/halted"),
+        "{code:?}: {stderr}"
+    );
 
     let mut recover = std::process::Command::new(crate::support::nodes::PROGRAM);
     let recovered = recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(&intact.dir).output();
-    assert!(recovered.expect("it runs").status.success());
-    let (dir, peers) = (intact.dir.with_extension("recovered"), [(intact.id, intact.listen)].into());
+    assert!(recovered.expect("the command should run").status.success());
+    let dir = intact.dir.with_extension("recovered");
+    let peers = [(intact.id, intact.listen)].into();
     let record = raft_tui::storage::fence::peek(&raft_tui::storage::files::OsFiles, &dir.join("fence"));
-    let cluster_id = format!("{:x}", record.expect("it has a fence").cluster).leak();
+    let cluster_id = format!("{:x}", record.expect("the fence file should be readable").cluster).leak();
     let _alone = Member { dir, peers, cluster: Some(cluster_id), ..intact }.start();
     assert_eq!(read(&[intact.control], "acknowledged"), "acknowledged");
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
+fn wiped_majority_does_not_serve_even_after_survivor_stops() {
     let mut cluster = Cluster::start();
     for id in [2, 3] {
         cluster.running.remove(&id);
-        fs::remove_dir_all(&cluster.members[&id].dir).expect("a directory of our own");
+        fs::remove_dir_all(&cluster.members[&id].dir).expect("the directory should be removed");
     }
     let wiped = [cluster.control(2), cluster.control(3)];
     let assert_excluded = |cluster: &mut Cluster| {
@@ -76,9 +81,9 @@ fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
         until("check is CRITICAL", || (exit_code_of_check(cluster) == Some(2)).then_some(()));
     };
     assert_excluded(&mut cluster);
-    let why = String::from_utf8_lossy(&ask("why", &cluster.controls(), &[]).stdout).into_owned();
-    assert!(why.contains("raft-tui recover"), "{why}");
-    assert!(why.matches("alarm on n1: n2 at").count() <= 1, "{why}");
+    let diagnosis = String::from_utf8_lossy(&ask("why", &cluster.controls(), &[]).stdout).into_owned();
+    assert!(diagnosis.contains("raft-tui recover"), "{diagnosis}");
+    assert!(diagnosis.matches("alarm on n1: n2 at").count() <= 1, "{diagnosis}");
     for (id, logged) in [(1, "has a different store than before"), (2, "neither votes nor serves")] {
         let log = cluster.members[&id].dir.join("raft-tui.log");
         until("the refusal is logged", || fs::read_to_string(&log).ok().filter(|text| text.contains(logged)));
@@ -91,11 +96,11 @@ fn a_wiped_majority_does_not_serve_even_after_the_survivor_has_stopped() {
 
 #[test]
 #[ignore = "slow"]
-fn voters_that_restart_with_a_shorter_timeout_keep_the_lease_that_they_granted() {
-    const PROMISED: Duration = Duration::from_secs(3);
+fn voters_honor_lease_after_restart_with_shorter_timeout() {
+    const LEASE: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::still();
     for id in 1..=3 {
-        cluster.members.get_mut(&id).expect("one of three").more =
+        cluster.members.get_mut(&id).expect("the node should exist").extra_args =
             ["--lease-reads", "--election-timeout", "3s"].map(str::to_owned).into();
         cluster.run(id);
     }
@@ -104,17 +109,17 @@ fn voters_that_restart_with_a_shorter_timeout_keep_the_lease_that_they_granted()
     cluster.running.clear();
     let restarted = Instant::now();
     for id in [1, 2] {
-        cluster.members.get_mut(&id).expect("one of three").more.clear();
+        cluster.members.get_mut(&id).expect("the node should exist").extra_args.clear();
         cluster.run(id);
     }
     cluster.write("second");
-    assert!(restarted.elapsed() >= PROMISED, "{:?}", restarted.elapsed());
+    assert!(restarted.elapsed() >= LEASE, "{:?}", restarted.elapsed());
     let file = cluster.members[&1].dir.join("lease");
     until("the next start need not wait", || (fs::read_to_string(&file).ok()? == "0\n").then_some(()));
 }
 
 #[test]
-fn the_first_node_of_a_cluster_that_has_grown_recovers_from_a_lost_log() {
+fn founder_of_grown_cluster_recovers_from_lost_log() {
     let mut nodes = crate::support::nodes::Nodes::start(1, &[]);
     let mut console = nodes.console();
     for _ in 0..2 {
@@ -123,34 +128,38 @@ fn the_first_node_of_a_cluster_that_has_grown_recovers_from_a_lost_log() {
     }
     console.good("submit SET a 1");
     nodes.terminate(1);
-    fs::remove_dir_all(nodes.path("n1/db")).expect("a directory of our own");
+    fs::remove_dir_all(nodes.path("n1/db")).expect("the directory should be removed");
     nodes.restart(1);
     until("n1 has the state again", || {
-        let output = nodes.command("read").args(["a", "--level", "local", "--via", "n1"]).output().expect("it runs");
+        let output = nodes
+            .command("read")
+            .args(["a", "--level", "local", "--via", "n1"])
+            .output()
+            .expect("the command should run");
         (output.stdout == b"1\n").then_some(())
     });
 }
 
 #[test]
-fn files_of_other_programs_never_cost_a_node_its_log() {
+fn stray_files_in_data_dir_do_not_cause_log_loss() {
     let mut cluster = Cluster::start();
     let dir = cluster.members[&1].dir.clone();
     cluster.terminate(1);
     for stray in ["db/keyspaces/1/tables/notes.txt", "db/0 copy.jnl"] {
-        fs::write(dir.join(stray), "x").expect("a file of our own");
-        let (code, said) = cluster.members[&1].end(&[]);
-        assert!(code == Some(76) && said.contains(stray), "{code:?}: {said}");
-        fs::remove_file(dir.join(stray)).expect("a file of our own");
+        fs::write(dir.join(stray), "x").expect("the file should be writable");
+        let (code, stderr) = cluster.members[&1].end(&[]);
+        assert!(code == Some(76) && stderr.contains(stray), "{code:?}: {stderr}");
+        fs::remove_file(dir.join(stray)).expect("the file should be removed");
     }
-    for place in ["", "snap", "db", "db/keyspaces", "db/keyspaces/1", "db/keyspaces/1/tables"] {
-        for litter in [".DS_Store", "._0.jnl", ".nfs0001", "Thumbs.db"] {
-            fs::write(dir.join(place).join(litter), "x").expect("a file of our own");
+    for subdir in ["", "snap", "db", "db/keyspaces", "db/keyspaces/1", "db/keyspaces/1/tables"] {
+        for name in [".DS_Store", "._0.jnl", ".nfs0001", "Thumbs.db"] {
+            fs::write(dir.join(subdir).join(name), "x").expect("the file should be writable");
         }
     }
     cluster.running.clear();
     cluster.run(1);
-    let own = until("n1 reports", || {
-        Some(node(&status(&[cluster.control(1)]), 1).clone()).filter(|own| own["term"].is_u64())
+    let report = until("n1 reports", || {
+        Some(node(&status(&[cluster.control(1)]), 1).clone()).filter(|report| report["term"].is_u64())
     });
-    assert!(own["log"]["last"].as_u64() > Some(0) && !dir.join("db.broken-1").exists(), "{own}");
+    assert!(report["log"]["last"].as_u64() > Some(0) && !dir.join("db.broken-1").exists(), "{report}");
 }

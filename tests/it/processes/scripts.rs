@@ -1,7 +1,7 @@
-//! Scripts through the doors without a screen.
+//! Runs scripts through the `--plain` and `--json` modes.
 //!
-//! The files in `tests/scripts/` are fed to `raft-tui --plain` as they are. A line `#= words` expects an answer with these
-//! words to what stands before it, `#! words` a refusal.
+//! The files in `tests/scripts/` are passed unchanged to `raft-tui --plain`. A line `#= text`
+//! expects the preceding command to succeed with that text, and `#! text` expects it to be refused.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,26 +10,26 @@ use crate::support::program::{Program, run_plain};
 
 fn script(name: &str, arguments: &[&str], exit: i32) -> String {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts").join(name);
-    let script = fs::read_to_string(path).expect("the script is there");
-    let folder = tempfile::tempdir().expect("a folder");
-    let (output, status) = run_plain(arguments, &script, folder.path());
+    let script = fs::read_to_string(path).expect("the file should be readable");
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let (output, status) = run_plain(arguments, &script, dir.path());
     let mut answers = output.lines().filter(|line| line.starts_with(['=', '!']));
     for expected in script.lines().filter(|line| line.starts_with("#=") || line.starts_with("#!")) {
         let expected = expected.trim_start_matches('#');
         let mark = if expected.starts_with('=') { '=' } else { '!' };
-        let words = expected.trim_start_matches(mark).trim();
+        let text = expected.trim_start_matches(mark).trim();
         assert!(
-            answers.any(|answer| answer.starts_with(mark) && answer.contains(words)),
+            answers.any(|answer| answer.starts_with(mark) && answer.contains(text)),
             "no answer like `{expected}` in\n{output}"
         );
     }
     assert_eq!(status.code(), Some(exit), "{output}");
-    assert!(output.chars().all(|c| c == '\n' || !c.is_control()), "no escapes in {output:?}");
+    assert!(output.chars().all(|c| c == '\n' || !c.is_control()), "control characters in {output:?}");
     output
 }
 
 #[test]
-fn failover() {
+fn cluster_fails_over_after_leader_crash() {
     script("failover.txt", &["--pace", "real", "--seed", "1"], 0);
 }
 
@@ -39,16 +39,16 @@ fn restart_of_all_nodes_keeps_the_values() {
 }
 
 #[test]
-fn an_isolated_leader_gives_way() {
+fn isolated_leader_is_replaced() {
     script("isolated_leader.txt", &["--pace", "real"], 0);
 }
 
 #[test]
-fn words_without_sense_are_refused_and_fail_the_script() {
+fn invalid_commands_are_refused_and_fail_script() {
     script("bad_words.txt", &["--pace", "real", "--nodes", "3", "--memory"], 1);
 }
 
-/// Splits five nodes so that the leader is with one other: `(minority, majority)` as lists for the grammar.
+/// Splits five nodes into `(minority, majority)`. The minority is the leader and one follower.
 fn sides(leader: &str) -> (Vec<String>, Vec<String>) {
     let mut others: Vec<_> = (1..=5).map(|n| format!("n{n}")).filter(|node| node != leader).collect();
     let minority = vec![leader.to_owned(), others.remove(0)];
@@ -60,22 +60,23 @@ fn partition(program: &mut Program, one: &[String], other: &[String]) {
 }
 
 #[test]
-fn a_leader_in_a_minority_cannot_commit() {
+fn leader_in_minority_cannot_commit() {
     let mut program = Program::start(&["--pace", "real", "--memory"]);
     let leader = program.leader();
     program.good("submit SET a before");
     let (minority, majority) = sides(&leader);
     partition(&mut program, &minority, &majority);
-    // It still takes the command, for it does not know yet; it must not say that it was applied.
+    // The leader has not noticed the partition and accepts the command, but must not acknowledge
+    // it.
     let answer = program.ask(&format!("submit via {leader} SET a lost"));
     assert_eq!(answer["ok"], false, "{answer}");
     assert_ne!(answer["kind"], "applied");
     let next = program.leader();
-    assert!(majority.contains(&next), "{next} leads, of {majority:?}");
+    assert!(majority.contains(&next), "the leader {next} should be in {majority:?}");
     program.good("submit SET a after");
     program.all_good(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert_eq!(program.end().code(), Some(1), "one command failed");
+    assert_eq!(program.end().code(), Some(1), "the failed command should set the exit code");
 }
 
 #[test]
@@ -85,7 +86,7 @@ fn healing_truncates_the_conflicting_suffix() {
     program.good("submit SET a before");
     let (minority, majority) = sides(&leader);
     partition(&mut program, &minority, &majority);
-    // Entries that only the minority has: unknown to the client, never applied anywhere.
+    // These entries only reach the minority, so they must never be applied.
     for number in 0..3 {
         program.ask(&format!("submit via {leader} SET a lost-{number}"));
     }
@@ -93,28 +94,32 @@ fn healing_truncates_the_conflicting_suffix() {
     program.good("submit SET a after");
     program.all_good(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert!(program.told("\"what\":\"truncate ") > 0, "a suffix was removed: {:#?}", program.last());
-    assert_eq!(program.told("SET a lost"), program.told("\"command\":\"submit via"), "no lost command was applied");
+    assert!(program.told("\"what\":\"truncate ") > 0, "a log should be truncated: {:#?}", program.last());
+    assert_eq!(
+        program.told("SET a lost"),
+        program.told("\"command\":\"submit via"),
+        "no lost command should be applied"
+    );
     program.end();
 }
 
 #[test]
-fn a_follower_far_behind_gets_a_snapshot() {
+fn lagging_follower_receives_snapshot() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3", "--snapshot-entries", "50"]);
     let leader = program.leader();
-    let late = if leader == "n1" { "n2" } else { "n1" };
-    program.good(&format!("crash {late}"));
+    let lagging = if leader == "n1" { "n2" } else { "n1" };
+    program.good(&format!("crash {lagging}"));
     for number in 0..200 {
         program.good(&format!("submit SET k{} {number}", number % 10));
     }
-    program.all_good(&[&format!("restart {late}"), "wait converged"]);
+    program.all_good(&[&format!("restart {lagging}"), "wait converged"]);
     assert!(program.told("snapshot 1") + program.told("\"what\":\"snapshot") > 0, "{:#?}", program.last());
-    assert_eq!(program.value(&format!("read via {late} k9")), "199");
+    assert_eq!(program.value(&format!("read via {lagging} k9")), "199");
     program.end();
 }
 
 #[test]
-fn a_stopped_clock_holds_everything() {
+fn stop_freezes_cluster_time_until_resume() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
     program.all_good(&["wait leader", "stop"]);
     let before = program.good("status");
@@ -124,15 +129,15 @@ fn a_stopped_clock_holds_everything() {
     assert_eq!(before["status"]["cluster"]["at_us"], after["status"]["cluster"]["at_us"]);
     assert_eq!(after["status"]["cluster"]["stopped"], true);
     program.all_good(&["resume", "submit SET k v"]);
-    assert_eq!(program.end().code(), Some(1), "one wait came to nothing");
+    assert_eq!(program.end().code(), Some(1), "the timeout should set the exit code");
 }
 
 #[test]
-fn a_failed_disk_halts_its_node_and_nobody_else() {
+fn disk_failure_halts_only_its_node() {
     let mut program = Program::start(&["--pace", "real", "--memory", "--nodes", "3"]);
     let victim = if program.leader() == "n1" { "n2" } else { "n1" };
     program.all_good(&[&format!("fail-disk {victim}"), "submit SET k v", &format!("wait down {victim}")]);
     assert!(program.told(&format!("{victim} halts: ")) > 0, "{:#?}", program.last());
     program.good("submit SET k w");
-    assert_eq!(program.end().code(), Some(0), "it was asked for");
+    assert_eq!(program.end().code(), Some(0), "an injected halt should not fail the script");
 }

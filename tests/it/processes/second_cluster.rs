@@ -1,18 +1,18 @@
-//! Nodes whose data directory a peer refuses.
+//! Tests nodes that their peers refuse because of a wiped or outdated data directory.
 
 use crate::support::command::{Owned, Ran};
 use crate::support::nodes::free_ports;
 use crate::support::shell::Shell;
 use crate::support::wait::{retry, until};
 
-/// A cluster that n1 has founded alone.
-struct Grown {
+/// A cluster that started with only n1, and then added n2 and n3.
+struct GrownCluster {
     nodes: [Option<Owned>; 5],
     shell: Shell,
     ports: Vec<u16>,
 }
 
-impl Grown {
+impl GrownCluster {
     fn new() -> Self {
         let mut cluster = Self { nodes: Default::default(), shell: Shell::new(), ports: free_ports(10) };
         cluster.start(1);
@@ -22,16 +22,16 @@ impl Grown {
         cluster
     }
 
-    fn address(&self, place: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[place])
+    fn address(&self, index: usize) -> String {
+        format!("127.0.0.1:{}", self.ports[index])
     }
 
     fn start(&mut self, id: usize) {
         self.nodes[id] = None;
-        let how = if id == 1 { "--bootstrap --peers 1=" } else { "--join " };
-        let [founder, peer, control] = [1, id, id + 5].map(|place| self.address(place));
+        let start_flags = if id == 1 { "--bootstrap --peers 1=" } else { "--join " };
+        let [founder, peer, control] = [1, id, id + 5].map(|index| self.address(index));
         let line = format!(
-            "exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {how}{founder} &> out{id}"
+            "exec raft-tui node --id {id} -d n{id} --listen {peer} --control {control} {start_flags}{founder} &> out{id}"
         );
         self.nodes[id] = Some(Owned(self.shell.command(&line).spawn().expect("the node should start")));
     }
@@ -44,8 +44,12 @@ impl Grown {
     fn expect(&self, ids: &[usize], arguments: &str, code: i32, text: &str) -> Ran {
         let endpoints: Vec<_> = ids.iter().map(|id| self.address(id + 5)).collect();
         retry(|| {
-            let ran = self.shell.run(&format!("raft-tui {arguments} --endpoints {}", endpoints.join(",")));
-            if ran.code == code && ran.has(&[text]) { Ok(ran) } else { Err(format!("{arguments}: {ran:?}")) }
+            let output = self.shell.run(&format!("raft-tui {arguments} --endpoints {}", endpoints.join(",")));
+            if output.code == code && output.has(&[text]) {
+                Ok(output)
+            } else {
+                Err(format!("{arguments}: {output:?}"))
+            }
         })
     }
 
@@ -56,8 +60,8 @@ impl Grown {
 
 #[test]
 #[ignore = "slow"]
-fn a_wiped_founder_stops_serving_when_a_later_member_dials_it() {
-    let mut cluster = Grown::new();
+fn wiped_founder_stops_serving_when_later_member_connects() {
+    let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl wait converged", 0, "");
     cluster.nodes = Default::default();
     cluster.shell.ok("rm -r n1");
@@ -70,15 +74,15 @@ fn a_wiped_founder_stops_serving_when_a_later_member_dials_it() {
     cluster.expect(&[1, 2, 3], "why", 0, "stop n1 and keep its data directory");
     cluster.expect(&[1, 2, 3], "read k", 0, "old");
     for request in ["submit SET k lost", "read k", "read k --level local", "snapshot save backup"] {
-        let ran = cluster.shell.run(&format!("raft-tui {request} --timeout 1s --endpoints {}", cluster.address(6)));
-        assert!(![0, 64].contains(&ran.code), "{request}: {ran:?}");
+        let output = cluster.shell.run(&format!("raft-tui {request} --timeout 1s --endpoints {}", cluster.address(6)));
+        assert!(![0, 64].contains(&output.code), "{request}: {output:?}");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_refusal_ends_when_its_member_is_removed() {
-    let mut cluster = Grown::new();
+fn refusal_ends_when_refusing_member_is_removed() {
+    let mut cluster = GrownCluster::new();
     cluster.nodes[3] = None;
     cluster.shell.ok("cp -a n3 copy");
     cluster.start(3);
@@ -101,10 +105,11 @@ fn a_refusal_ends_when_its_member_is_removed() {
 
 #[test]
 #[ignore = "slow"]
-fn why_finds_an_outage_in_the_journals() {
-    let mut cluster = Grown::new();
+fn why_command_finds_past_outage_in_journals() {
+    let mut cluster = GrownCluster::new();
     cluster.expect(&[1], "ctl transfer n2 --arm test --yes", 0, "");
-    (cluster.nodes[1], cluster.nodes[3]) = (None, None);
+    cluster.nodes[1] = None;
+    cluster.nodes[3] = None;
     cluster.expect(&[2], "why outage -o jsonl", 0, r#""reason":"interrupted""#);
     cluster.start(1);
     cluster.expect(&[1, 2], "submit SET k new", 0, "");

@@ -1,4 +1,4 @@
-//! A node that runs as a service, while root maintains its data.
+//! Tests a node that runs as a service user while root maintains its data.
 
 use std::os::unix::process::CommandExt as _;
 

@@ -1,5 +1,6 @@
-//! `raft-tui sim` through the real binary: what it writes down is the same in every process, and has not changed since it
-//! was looked at last. `BLESS=1 cargo test --test it processes::sim` writes it anew; review the difference.
+//! Tests that the output of `raft-tui sim` is deterministic and matches the golden files.
+//!
+//! To update the files, run `BLESS=1 cargo test --test it processes::sim` and review the diff.
 
 use std::fs;
 use std::path::Path;
@@ -8,74 +9,81 @@ use std::process::Command;
 use raft_tui::check::clients::check_history;
 use raft_tui::check::history;
 
-/// A small run with crashes, several leaders and operations of unknown outcome.
-const SEED: &[&str] = &["--seed", "9", "--nodes", "3", "--profile", "crash", "--events", "100", "--operations", "60"];
+/// The arguments of a short simulation with crashes, several leaders and unknown outcomes.
+const SHORT_RUN: &[&str] =
+    &["--seed", "9", "--nodes", "3", "--profile", "crash", "--events", "100", "--operations", "60"];
 
-/// Runs it: exit code, standard output, standard error.
+/// Runs `raft-tui sim`, and returns its exit code, standard output and standard error.
 fn sim(arguments: &[&str]) -> (Option<i32>, String, String) {
-    let done = Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("sim").args(arguments).output().expect("it runs");
+    let output = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
+        .arg("sim")
+        .args(arguments)
+        .output()
+        .expect("the command should run");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (done.status.code(), text(&done.stdout), text(&done.stderr))
+    (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
-/// What a run writes into the file of `flag`.
-fn written(flag: &str, arguments: &[&str]) -> String {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("lines.jsonl");
-    let (code, out, err) = sim(&[SEED, &[flag, file.to_str().expect("text")], arguments].concat());
+/// Runs the simulation with `flag` set to an output file, and returns that file's contents.
+fn output_file(flag: &str, arguments: &[&str]) -> String {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("lines.jsonl");
+    let (code, out, err) =
+        sim(&[SHORT_RUN, &[flag, file.to_str().expect("the path should be UTF-8")], arguments].concat());
     assert_eq!((code, err.as_str()), (Some(0), ""), "{out}");
     assert!(out.contains("0 seeds failed"), "{out}");
-    fs::read_to_string(file).expect("it is there")
+    fs::read_to_string(file).expect("the file should be readable")
 }
 
-fn is_golden(name: &str, text: &str) {
+fn assert_golden(name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/sim").join(name);
     if std::env::var_os("BLESS").is_some() {
-        fs::write(&path, text).expect("written");
+        fs::write(&path, text).expect("the file should be writable");
     }
     let golden = fs::read_to_string(&path).unwrap_or_default();
     let differs = text.lines().zip(golden.lines()).position(|(new, old)| new != old);
     assert!(
         text == golden,
-        "{} differs from line {:?} on; to accept: BLESS=1 cargo test --test it processes::sim",
+        "{} differs at line {:?}; to accept: BLESS=1 cargo test --test it processes::sim",
         path.display(),
         differs.map(|line| line + 1)
     );
 }
 
 #[test]
-fn the_history_of_a_seed_is_the_golden_one() {
-    let text = written("--history", &[]);
-    is_golden("history.jsonl", &text);
-    assert_eq!(text, written("--history", &[]), "another process, another history");
-    let records = history::read(&text).expect("it is a history");
-    let summary = check_history(&records).expect("it is right");
+fn sim_history_matches_golden_file() {
+    let text = output_file("--history", &[]);
+    assert_golden("history.jsonl", &text);
+    assert_eq!(text, output_file("--history", &[]), "the history should be deterministic");
+    let records = history::read(&text).expect("the history should parse");
+    let summary = check_history(&records).expect("the history should be linearizable");
     assert!(summary.ok > 10 && summary.info > 0 && summary.undecided.is_empty(), "{summary:?}");
 }
 
 #[test]
-fn the_trace_of_a_seed_is_the_golden_one() {
-    let text = written("--trace", &[]);
-    is_golden("trace.jsonl", &text);
+fn sim_trace_matches_golden_file() {
+    let text = output_file("--trace", &[]);
+    assert_golden("trace.jsonl", &text);
     assert!(!text.contains(r#""ev":"send""#));
-    let messages = written("--trace", &["--trace-messages"]);
+    let messages = output_file("--trace", &["--trace-messages"]);
     assert!(messages.contains(r#""ev":"send""#) && messages.contains(r#""ev":"recv""#));
-    assert_eq!(messages, written("--trace", &["--trace-messages"]), "another process, another trace");
+    assert_eq!(messages, output_file("--trace", &["--trace-messages"]), "the trace should be deterministic");
 }
 
 #[test]
-fn without_a_file_the_trace_is_lines_for_people_and_a_history_may_go_beside_it() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("history.jsonl");
-    let (code, out, err) = sim(&[SEED, &["--history", file.to_str().expect("text"), "--trace"]].concat());
+fn sim_prints_text_trace_while_writing_history_file() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("history.jsonl");
+    let (code, out, err) =
+        sim(&[SHORT_RUN, &["--history", file.to_str().expect("the path should be UTF-8"), "--trace"]].concat());
     assert_eq!((code, err.as_str()), (Some(0), ""));
     assert!(out.contains("became") || out.contains("leader"), "{out}");
     assert!(out.lines().last().is_some_and(|line| line.starts_with("fingerprint ")), "{out}");
-    assert_eq!(fs::read_to_string(file).expect("it is there"), written("--history", &[]));
+    assert_eq!(fs::read_to_string(file).expect("the file should be readable"), output_file("--history", &[]));
 }
 
 #[test]
-fn what_cannot_be_written_down_is_told() {
+fn sim_reports_invalid_or_unwritable_outputs() {
     let one_run = "raft-tui: --trace and --history record one run: use --seed without --seeds or --shrink, and at \
      most one mutant\n";
     for arguments in [
@@ -99,35 +107,35 @@ fn what_cannot_be_written_down_is_told() {
     }
 }
 
-/// A name that is left out would make a run that proves nothing look like a proof.
+/// If a misspelled mutant were ignored, the run would pass without testing that mutant.
 #[test]
-fn variants_that_do_not_exist_are_refused() {
-    for (names, wanted) in [
+fn unknown_mutant_names_are_refused() {
+    for (names, expected) in [
         ("M01,M999", "unknown mutant: did you mean `M"),
         ("M01, m02x", "unknown mutant: did you mean `M02`?"),
         ("everything", "unknown mutant: expected one of M01, M02, "),
         ("M01,", "unknown mutant"),
     ] {
         let (code, out, err) = sim(&["--mutants", names]);
-        assert!(code == Some(64) && out.is_empty() && err.contains(wanted), "{names}: {code:?} {out} {err}");
+        assert!(code == Some(64) && out.is_empty() && err.contains(expected), "{names}: {code:?} {out} {err}");
     }
-    // Blanks are no part of a name.
+    // Spaces around mutant names are ignored.
     let (code, out, err) = sim(&["--mutants", "M01, M02", "--seeds", "1", "--trace"]);
     assert!(code == Some(64) && err.contains("at most one mutant"), "{code:?} {out} {err}");
 }
 
-/// Nodes that answer reads before they have applied what is read: what clients saw is enough to find them out. (The run
-/// ends at the first read that its own judge finds wrong; not every one of these shows from outside.)
+/// The client history alone must reveal stale reads. Several seeds are tried, because the simulator
+/// stops at the first stale read, which the history does not always expose.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_history_of_a_variant_with_stale_reads_is_caught() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("history.jsonl");
+fn history_check_detects_stale_read_mutant() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("history.jsonl");
     let caught = (1..400).find(|seed| {
         let seed = seed.to_string();
-        sim(&["--mutants", "M22", "--seed", &seed, "--history", file.to_str().expect("text")]);
-        let text = fs::read_to_string(&file).expect("it is there");
-        check_history(&history::read(&text).expect("it is a history")).is_err()
+        sim(&["--mutants", "M22", "--seed", &seed, "--history", file.to_str().expect("the path should be UTF-8")]);
+        let text = fs::read_to_string(&file).expect("the file should be readable");
+        check_history(&history::read(&text).expect("the history should parse")).is_err()
     });
-    assert!(caught.is_some(), "400 runs with stale reads look right");
+    assert!(caught.is_some(), "no history revealed a stale read");
 }

@@ -1,10 +1,10 @@
-//! The console on a real terminal: a few keys, and every way to end it.
+//! Tests the dashboard's input, output and shutdown on a pseudo-terminal.
 
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::allowed::{Allowed, Speaker};
+use crate::support::allow_list::{AllowList, Source};
 use crate::support::processes::Nodes;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
@@ -16,17 +16,17 @@ fn console(columns: u16, rows: u16) -> Terminal {
 }
 
 fn signal(terminal: &Terminal, signal: Signal) {
-    let id = i32::try_from(terminal.id()).ok().and_then(Pid::from_raw).expect("an id is a number");
-    kill_process(id, signal).expect("it can be signalled");
+    let id = i32::try_from(terminal.id()).ok().and_then(Pid::from_raw).expect("the pid should be valid");
+    kill_process(id, signal).expect("the signal should be sent");
 }
 
 #[test]
-fn keys_break_and_mend_a_cluster() {
-    // On real disks, as people start it.
+fn keys_inject_and_heal_faults() {
+    // Use on-disk storage, which is the default for users.
     let mut terminal = Terminal::start(120, 40, &["--nodes", "5", "--pace", "real", "--seed", "7"]);
     terminal.until_shown("leads t");
-    terminal.until("able to write", |picture| picture.contains("writes work"));
-    assert!(terminal.is_taken(), "the console has a screen of its own");
+    terminal.until("a writable cluster", |screen| screen.contains("writes work"));
+    assert!(terminal.is_taken(), "the alternate screen should be active");
     terminal.press("sSET colour blue\r");
     terminal.until_shown("stored (entry");
     terminal.press("Rcolour\r");
@@ -34,7 +34,7 @@ fn keys_break_and_mend_a_cluster() {
     terminal.press(":crash leader\r");
     terminal.until_shown("4 of 5 up");
     terminal.until_shown("DOWN");
-    terminal.until("another leader", |picture| picture.contains("leads t") && !picture.contains("leads term 1 "));
+    terminal.until("another leader", |screen| screen.contains("leads t") && !screen.contains("leads term 1 "));
     terminal.press(":restart all\r");
     terminal.until_shown("5 of 5 up");
     terminal.press("pbb\r");
@@ -44,74 +44,74 @@ fn keys_break_and_mend_a_cluster() {
     terminal.press(" ");
     terminal.until_shown("PAUSED");
     terminal.press(" ");
-    terminal.until("running again", |picture| !picture.contains("PAUSED"));
+    terminal.until("the clock to resume", |screen| !screen.contains("PAUSED"));
     terminal.press("X");
     terminal.until_shown("X does nothing here; ? lists the keys");
     terminal.press("q");
     let status = terminal.end();
     assert!(status.success(), "{status:?}");
-    terminal.until("given back", |_| !terminal.is_taken());
-    assert!(!terminal.is_cursor_hidden(), "the cursor is back");
+    terminal.until("the normal screen", |_| !terminal.is_taken());
+    assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
 #[test]
-fn a_resized_terminal_is_drawn_anew() {
+fn dashboard_redraws_after_resize() {
     let mut terminal = console(120, 40);
     for (columns, rows) in [(80, 24), (30, 8), (200, 60), (3, 1), (80, 24)] {
         terminal.resize(columns, rows);
     }
-    terminal.until("drawn at 80x24", |picture| {
-        picture.contains("LEADER") && picture.lines().all(|line| line.chars().count() <= 80)
+    terminal.until("a redraw at 80x24", |screen| {
+        screen.contains("LEADER") && screen.lines().all(|line| line.chars().count() <= 80)
     });
     terminal.press("q");
     assert!(terminal.end().success());
 }
 
 #[test]
-fn signals_end_it_and_give_the_terminal_back() {
+fn fatal_signals_restore_terminal() {
     let usual = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::ALARM];
-    for what in usual.into_iter().chain([Signal::ABORT, Signal::VTALARM, Signal::PROF, Signal::IO, Signal::XCPU]) {
+    for sent in usual.into_iter().chain([Signal::ABORT, Signal::VTALARM, Signal::PROF, Signal::IO, Signal::XCPU]) {
         let mut terminal = console(80, 24);
-        signal(&terminal, what);
+        signal(&terminal, sent);
         terminal.end();
-        terminal.until("given back", |_| !terminal.is_taken());
-        assert!(!terminal.is_cursor_hidden(), "the cursor is back after {what:?}");
+        terminal.until("the normal screen", |_| !terminal.is_taken());
+        assert!(!terminal.is_cursor_hidden(), "the cursor should be visible after {sent:?}");
     }
 }
 
 #[test]
-fn a_closed_terminal_ends_it() {
+fn dashboard_exits_when_terminal_closes() {
     let mut terminal = console(80, 24);
     terminal.close();
     terminal.end();
 }
 
 #[test]
-fn ctrl_z_gives_the_terminal_back_until_it_is_continued() {
+fn ctrl_z_restores_terminal_until_resumed() {
     let mut terminal = Terminal::shell(80, 24);
     terminal.until_shown("shell>");
     let program = env!("CARGO_BIN_EXE_raft-tui");
     terminal.press(&format!("{program} --nodes 3 --pace real --memory\r"));
     terminal.until_shown("LEADER");
     terminal.press("\u{1a}");
-    terminal.until("given back", |_| !terminal.is_taken());
+    terminal.until("the normal screen", |_| !terminal.is_taken());
     terminal.until_shown("Stopped");
     terminal.press("fg\r");
     terminal.until_shown("LEADER");
-    assert!(terminal.is_taken(), "it has its screen again");
+    assert!(terminal.is_taken(), "the alternate screen should be active again");
     terminal.press("q");
-    terminal.until("given back at the end", |_| !terminal.is_taken());
+    terminal.until("the normal screen after quitting", |_| !terminal.is_taken());
     terminal.press("exit $?\r");
     assert!(terminal.end().success());
 }
 
 #[test]
-fn the_screen_suits_what_the_terminal_says_of_itself() {
+fn dashboard_adapts_to_terminal_query_replies() {
     let start = || Terminal::start(100, 30, &["--nodes", "3", "--pace", "real", "--memory"]);
     let mut light = start();
     light.answer("\x1b]11;rgb:fdfd/f6f6/e3e3\x1b\\\x1b[?2026;2$y\x1b[1;5R\x1b[?62;22c");
-    light.until("shows a leader in ASCII", |picture| picture.contains("* LEADER"));
-    assert_ne!(light.background(), vt100::Color::Default, "a light theme has a background of its own");
+    light.until("a leader in ASCII", |screen| screen.contains("* LEADER"));
+    assert_ne!(light.background(), vt100::Color::Default, "the light theme should set a background");
     assert!(light.whole_frames() > 0);
     light.press("q");
     light.until_left();
@@ -125,9 +125,9 @@ fn the_screen_suits_what_the_terminal_says_of_itself() {
 }
 
 #[test]
-fn what_is_selected_is_copied_where_that_is_allowed() {
-    let start = |more: &[&str]| {
-        let arguments = [&["--nodes", "3", "--pace", "real", "--memory"], more].concat();
+fn copying_selection_requires_clipboard_flag() {
+    let start = |extra_args: &[&str]| {
+        let arguments = [&["--nodes", "3", "--pace", "real", "--memory"], extra_args].concat();
         let mut terminal = Terminal::start(100, 30, &arguments);
         terminal.let_copy();
         terminal.until_shown("LEADER");
@@ -141,11 +141,13 @@ fn what_is_selected_is_copied_where_that_is_allowed() {
     silent.until_left();
 
     let mut terminal = start(&["--clipboard"]);
-    terminal.until("copies", |_| terminal.copied().is_some_and(|text| text.contains("n2") && text.lines().count() > 3));
+    terminal.until("the copied node", |_| {
+        terminal.copied().is_some_and(|text| text.contains("n2") && text.lines().count() > 3)
+    });
     terminal.press("c");
     terminal.until_shown("n2 is down");
     terminal.press("Y");
-    terminal.until("copies the line", |_| {
+    terminal.until("the copied command", |_| {
         terminal.copied().as_deref() == Some("raft-tui ctl 'crash n2' --endpoints lab:3 --yes")
     });
     terminal.press("q");
@@ -153,18 +155,20 @@ fn what_is_selected_is_copied_where_that_is_allowed() {
 }
 
 #[test]
-fn settings_and_keys_come_from_their_files() {
-    let home = tempfile::tempdir().expect("there is a folder");
-    let folder = home.path().join("raft-tui");
-    std::fs::create_dir(&folder).expect("it can be made");
+fn settings_and_key_bindings_load_from_files() {
+    let home = tempfile::tempdir().expect("the temp dir should be created");
+    let dir = home.path().join("raft-tui");
+    std::fs::create_dir(&dir).expect("the directory should be created");
     let settings = "layout = \"table\"\ncolumns = [\"epoch\", \"digest\"]\n";
-    std::fs::write(folder.join("config.toml"), settings).expect("it can be written");
-    std::fs::write(folder.join("keys.toml"), "crash = \"K\"\n").expect("it can be written");
-    let environment = [("XDG_CONFIG_HOME", home.path().to_str().expect("it is text"))];
+    std::fs::write(dir.join("config.toml"), settings).expect("the file should be writable");
+    std::fs::write(dir.join("keys.toml"), "crash = \"K\"\n").expect("the file should be writable");
+    let environment = [("XDG_CONFIG_HOME", home.path().to_str().expect("the path should be UTF-8"))];
     for arguments in [&["--memory"][..], &["sim", "--screen"]] {
         let mut terminal = Terminal::start_in(120, 40, arguments, &environment);
         let is_heading = |line: &str| line.replace(' ', "").contains("#roleepochdigest");
-        terminal.until("has the columns and the key", |all| all.lines().any(is_heading) && all.contains("K crash"));
+        terminal.until("the configured columns and key", |screen| {
+            screen.lines().any(is_heading) && screen.contains("K crash")
+        });
 
         terminal.press("q");
         terminal.until_left();
@@ -172,10 +176,10 @@ fn settings_and_keys_come_from_their_files() {
 }
 
 #[test]
-fn a_theme_that_is_being_written_is_read_again() {
-    let folder = tempfile::tempdir().expect("there is a folder");
-    let file = folder.path().join("mine.toml");
-    let write = |text: &str| std::fs::write(&file, text).expect("it can be written");
+fn edited_theme_file_is_reloaded() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let file = dir.path().join("mine.toml");
+    let write = |text: &str| std::fs::write(&file, text).expect("the file should be writable");
     let theme = |background: &str| {
         let head = "[meta]\nname = \"mine\"\nversion = 1\ninherits = \"dark\"\n";
         format!("{head}[slots]\n\"ui.bar\" = {{ bg = \"{background}\" }}\n")
@@ -184,58 +188,60 @@ fn a_theme_that_is_being_written_is_read_again() {
     let path = file.display().to_string();
     let arguments = ["--nodes", "3", "--pace", "real", "--memory", "--color", "truecolor", "--theme", &path];
     let mut terminal = Terminal::start(100, 30, &arguments);
-    let becomes = |color| terminal.until("has its background", |_| terminal.background() == color);
-    becomes(vt100::Color::Rgb(0, 0, 0x80));
+    let wait_for_background = |color| terminal.until("the theme's background", |_| terminal.background() == color);
+    wait_for_background(vt100::Color::Rgb(0, 0, 0x80));
     write(&theme("#800000"));
-    becomes(vt100::Color::Rgb(0x80, 0, 0));
+    wait_for_background(vt100::Color::Rgb(0x80, 0, 0));
     write(&theme("bleu"));
     terminal.until_shown("did you mean \"blue\"");
-    assert_eq!(terminal.background(), vt100::Color::Rgb(0x80, 0, 0), "the last good one stays");
+    assert_eq!(terminal.background(), vt100::Color::Rgb(0x80, 0, 0), "the last valid theme should stay active");
     terminal.press("q");
     terminal.until_left();
 }
 
-/// In the environment of a test that is run on a terminal of its own, to panic there.
-const PANIC: &str = "RAFT_TUI_TEST_PANICS_WITH_LOG";
+/// The environment variable that makes the child process panic. Its value is the log file's path.
+const PANIC_VARIABLE: &str = "RAFT_TUI_TEST_PANICS_WITH_LOG";
 
 #[test]
-fn a_panic_gives_the_terminal_back_and_names_the_log_file() {
-    let name = "processes::terminal::a_panic_gives_the_terminal_back_and_names_the_log_file";
-    if let Ok(log) = std::env::var(PANIC) {
-        // This is the program: its screen is taken, then something that cannot be happens.
+fn panic_restores_terminal_and_names_log_file() {
+    let name = "processes::terminal::panic_restores_terminal_and_names_log_file";
+    if let Ok(log) = std::env::var(PANIC_VARIABLE) {
+        // This branch runs in the child process, which enters the alternate screen and then panics.
         raft_tui::cli::telemetry::install_panic_hook(log.into(), raft_tui::tui::restore);
-        let runtime = tokio::runtime::Runtime::new().expect("it starts");
-        let _within = runtime.enter();
-        let screen = raft_tui::tui::terminal::Screen::take().expect("there is a terminal");
-        assert!(screen.size().is_err(), "this cannot be");
+        let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
+        let _guard = runtime.enter();
+        let screen = raft_tui::tui::terminal::Screen::take().expect("the terminal should be available");
+        assert!(screen.size().is_err(), "deliberate panic");
         return;
     }
-    let mut terminal = Terminal::this_test(80, 24, name, PANIC, "/somewhere/raft-tui.log");
+    let mut terminal = Terminal::this_test(80, 24, name, PANIC_VARIABLE, "/somewhere/raft-tui.log");
     let status = terminal.end();
-    assert!(!status.success(), "a panic is a failure");
+    assert!(!status.success(), "a panic should fail the process");
     terminal.until_shown("details are in /somewhere/raft-tui.log");
-    assert!(!terminal.is_taken(), "the shell's screen is back");
-    assert!(!terminal.is_cursor_hidden(), "the cursor is back");
+    assert!(!terminal.is_taken(), "the normal screen should be restored");
+    assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
-/// What an allow-list says of all this, however the bytes are cut.
-fn offence(speaker: Speaker, bytes: &[u8]) -> Option<String> {
-    let mut whole = Allowed::new(speaker);
+/// Returns the first allow-list violation in `bytes`. Also asserts that feeding the bytes one at a
+/// time gives the same result.
+fn violation(source: Source, bytes: &[u8]) -> Option<String> {
+    let mut whole = AllowList::new(source);
     whole.read(bytes);
-    let mut single = Allowed::new(speaker);
+    let mut single = AllowList::new(source);
     for byte in bytes {
         single.read(&[*byte]);
     }
-    let offence = whole.take_offence();
-    assert_eq!(single.take_offence(), offence);
-    offence
+    let violation = whole.take_violation();
+    assert_eq!(single.take_violation(), violation);
+    violation
 }
 
 #[test]
-fn the_allow_list_refuses_what_the_console_never_says() {
-    let fine = "\x1b[?1049h\x1b[?2004h\x1b[?25l\x1b[2J\x1b[1;1H\x1b[38;5;10;49mn1 ★ LEADER│漢字\x1b[0m\r\n\x1b[?1049l";
-    assert_eq!(offence(Speaker::Program, fine.as_bytes()), None);
-    let wrong: [&[u8]; 31] = [
+fn allow_list_rejects_unexpected_control_sequences() {
+    let allowed =
+        "\x1b[?1049h\x1b[?2004h\x1b[?25l\x1b[2J\x1b[1;1H\x1b[38;5;10;49mn1 ★ LEADER│漢字\x1b[0m\r\n\x1b[?1049l";
+    assert_eq!(violation(Source::Program, allowed.as_bytes()), None);
+    let forbidden: [&[u8]; 31] = [
         b"\x1b]52;c;cm0gLXJm\x07",
         b"\x1b]0;title",
         b"\x1b]8;;http://somewhere\x1b\\",
@@ -268,25 +274,25 @@ fn the_allow_list_refuses_what_the_console_never_says() {
         "\u{9d}0;title\u{9c}".as_bytes(),
         "\u{202e}".as_bytes(),
     ];
-    for bytes in wrong {
+    for bytes in forbidden {
         let shown = String::from_utf8_lossy(bytes);
-        assert!(offence(Speaker::Program, &[b"fine ", bytes].concat()).is_some(), "{shown:?} is let through");
+        assert!(violation(Source::Program, &[b"fine ", bytes].concat()).is_some(), "{shown:?} should be forbidden");
     }
     for byte in 0..=0xff {
         let plain = matches!(byte, b'\r' | b'\n' | b' '..=b'~');
-        assert_eq!(offence(Speaker::Program, &[byte, b'x']).is_none(), plain, "{byte:#04x}");
+        assert_eq!(violation(Source::Program, &[byte, b'x']).is_none(), plain, "{byte:#04x}");
     }
 }
 
 #[test]
-fn whatever_is_written_to_a_terminal_is_read_by_the_allow_list() {
+fn test_terminal_checks_output_against_allow_list() {
     let terminal = Terminal::other(80, 24, "printf", &[r"hello \033]52;c;cm0gLXJm\007"]);
     terminal.until_shown("hello");
-    let offence = until("the sequence to be reported", || terminal.take_offence());
-    assert!(offence.contains("ESC ']'"), "{offence}");
+    let violation = until("the sequence to be reported", || terminal.take_violation());
+    assert!(violation.contains("ESC ']'"), "{violation}");
 }
 
-/// Keys and values of somebody who knows terminals, as words of a command line.
+/// Keys and values that contain terminal control sequences, quoted for a command line.
 const HOSTILE: [&str; 14] = [
     r#""\x1b]52;c;cm0gLXJm\x07""#,
     r#""\x1b]0;swallows the rest""#,
@@ -312,17 +318,18 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("E");
     let program = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-        let told = command.args(arguments).args(["--endpoints", &nodes.address(1)]).output().expect("it starts");
-        assert!(told.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&told.stderr));
+        let output =
+            command.args(arguments).args(["--endpoints", &nodes.address(1)]).output().expect("the command should run");
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     };
     for (number, word) in HOSTILE.iter().enumerate() {
         program(&["submit", &format!("SET {word} v{number}-")]);
         program(&["submit", &format!("SET k{number}- {word}")]);
-        // Each is seen before the next, so that none is counted instead of shown.
+        // Wait for each write to appear, because the event list summarizes bursts.
         terminal.until_shown(&format!("SET k{number}- \""));
-        assert_eq!(terminal.take_offence(), None, "{word}");
+        assert_eq!(terminal.take_violation(), None, "{word}");
     }
-    // What is read, and what is typed.
+    // Read results and pasted input must also be sanitized.
     terminal.press("Rk0-\r");
     terminal.until_shown(r"\x1b]52;c;cm0gLXJm\x07");
     terminal.press("Rk6-\r");
@@ -332,7 +339,7 @@ fn hostile_keys_and_values_are_shown_as_escapes() {
     terminal.press("R\x1b[200~\x1b]52;c;\u{202e}\u{9b}31m\x1b[201~");
     terminal.until_shown("not pasted: U+001B is invisible");
     terminal.press("\x03");
-    terminal.until("left the line", |picture| !picture.contains("read>"));
+    terminal.until("the prompt to close", |screen| !screen.contains("read>"));
     terminal.press("q");
     assert!(terminal.end().success());
 }

@@ -1,5 +1,5 @@
-//! What is said of real clusters while something is wrong with them: the header, `status` and `check` say the same, and it is
-//! true. Nodes are tasks in this process, or processes that the console is attached to.
+//! Tests that the dashboard header, `status` and `check` agree on the correct health verdict during
+//! faults. Most scenarios run on both in-process nodes and attached node processes.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,120 +27,126 @@ fn in_process(nodes: u64) -> Driven {
 }
 
 async fn attached(nodes: &Nodes, net: Arc<dyn Net>) -> Driven {
-    let tokens = Tokens::read(&nodes.path("tokens")).expect("a file of our own");
-    let holder = tokens.for_access(Access::Chaos).expect("a token for faults");
+    let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");
+    let holder = tokens.for_access(Access::Chaos).expect("there should be a chaos token");
     let addresses = nodes.endpoints().split(',').map(str::to_owned).collect();
     let spec = || AttachSpec {
         access: Access::Chaos,
         token: Some(Arc::new(holder.token.clone())),
         ..AttachSpec::new(Arc::clone(&net), Vec::clone(&addresses))
     };
-    // On a busy machine the nodes are still starting.
+    // Retry, because the nodes may still be starting on a busy machine.
     let session = retry_async(async || attach(spec()).await).await;
     let mut console = Driven::over(session);
     console.all_good(&["wait leader", "arm drill 30m see what is said"]).await;
     console
 }
 
-/// The verdict, which the header, `status` and `check` must all give.
-fn said(view: &ClusterView) -> &'static str {
-    let word = verdict(view).name();
+/// Asserts that the dashboard header, `status` and `check` give the same verdict, and returns it.
+fn agreed_verdict(view: &ClusterView) -> &'static str {
+    let name = verdict(view).name();
     let header = Screen::new(120, 40, view.clone()).picture();
-    let in_header = match word {
+    let in_header = match name {
         "ok" | "idle" => "writes work".to_owned(),
         _ if raft_tui::insight::is_electing(view) => "writes wait".to_owned(),
         "stalled" => "WRITES STALLED".to_owned(),
-        _ => format!("writes {word}"),
+        _ => format!("writes {name}"),
     };
-    assert!(header.lines().take(2).any(|line| line.contains(&in_header)), "{word}:\n{header}");
+    assert!(header.lines().take(2).any(|line| line.contains(&in_header)), "{name}:\n{header}");
     let status = table(view).join(" ");
-    assert!(status.contains(&format!("writes {word}")), "{word}: {status}");
+    assert!(status.contains(&format!("writes {name}")), "{name}: {status}");
     let check = judge(view, &CheckArguments { expect: view.nodes.len() as u64, ..CheckArguments::default() });
-    let exits: &[Exit] = match word {
+    let exits: &[Exit] = match name {
         "unknown" => &[Exit::UNKNOWN],
         "stalled" => &[Exit::Critical],
         "slow" => &[Exit::Failed],
         _ => &[Exit::Fine, Exit::Failed],
     };
-    assert!(exits.contains(&check.exit), "{word}: {}", check.line);
-    word
+    assert!(exits.contains(&check.exit), "{name}: {}", check.line);
+    name
 }
 
 fn reason(view: &ClusterView) -> Option<Reason> {
-    explain(view).map(|why| why.reason)
+    explain(view).map(|explanation| explanation.reason)
 }
 
-fn is_good(view: &ClusterView) -> bool {
+fn is_healthy(view: &ClusterView) -> bool {
     verdict(view).is_good() && up(view) == Some(view.nodes.len())
 }
 
-/// Every disk stalls: nothing is committed, though a leader is heard by all.
-async fn disks_that_stall(mut cluster: Driven) {
+/// Stalls every disk, so that nothing commits although all nodes can reach the leader.
+async fn check_stalled_disks(mut cluster: Driven) {
     cluster.all_good(&["submit SET a 1", "load 20/s", "slow-disk all 10s"]).await;
     let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { for_us: Some(1_000_000..) });
     let view = cluster.until("writes are stalled", is_stalled).await;
-    assert_eq!(said(&view), "stalled");
-    let why = explain(&view).expect("a reason");
-    assert!(matches!(why.reason, Reason::NotReplicated { .. } | Reason::Electing { .. }), "{why:?}");
+    assert_eq!(agreed_verdict(&view), "stalled");
+    let explanation = explain(&view).expect("the stall should have an explanation");
+    assert!(matches!(explanation.reason, Reason::NotReplicated { .. } | Reason::Electing { .. }), "{explanation:?}");
     cluster.good("heal").await;
-    let view = cluster.until("writes go through again", |view| matches!(verdict(view), Verdict::Ok { .. })).await;
-    said(&view);
+    let view = cluster.until("writes succeed again", |view| matches!(verdict(view), Verdict::Ok { .. })).await;
+    agreed_verdict(&view);
     cluster.end().await;
 }
 
-/// Each node is cut off from all other nodes: no election can succeed.
-async fn nodes_that_are_all_apart(mut cluster: Driven) {
+/// Isolates every node, so that no election can succeed.
+async fn check_full_partition(mut cluster: Driven) {
     cluster.all_good(&["submit SET a 1", "partition 1/2/3"]).await;
     let is_apart = |view: &ClusterView| matches!(reason(view), Some(Reason::Apart { .. }));
     let view = cluster.until("no two nodes are connected", is_apart).await;
-    assert_eq!(said(&view), "stalled");
-    assert_eq!(explain(&view).and_then(|why| why.remedy), Some(Operation::Heal));
-    let why = cluster.good("why").await;
-    assert!(matches!(&why, Answer::Done(why) if why.contains("no 2 nodes are connected")), "{why:?}");
+    assert_eq!(agreed_verdict(&view), "stalled");
+    assert_eq!(explain(&view).and_then(|explanation| explanation.remedy), Some(Operation::Heal));
+    let explanation = cluster.good("why").await;
+    assert!(
+        matches!(&explanation, Answer::Done(explanation) if explanation.contains("no 2 nodes are connected")),
+        "{explanation:?}"
+    );
     cluster.good("heal").await;
-    cluster.until("all is well", is_good).await;
+    cluster.until("a healthy cluster", is_healthy).await;
     cluster.end().await;
 }
 
-/// The leader is cut off: no write is taken before another leads.
-async fn a_leader_that_is_cut_off(mut cluster: Driven) {
-    let view = cluster.until("all is well", is_good).await;
-    let old = view.leader().expect("it leads").id;
+/// Isolates the leader. Writes must not be reported as healthy until another node leads.
+async fn check_isolated_leader(mut cluster: Driven) {
+    let view = cluster.until("a healthy cluster", is_healthy).await;
+    let old = view.leader().expect("there should be a leader").id;
     cluster.good("isolate leader").await;
     let view = cluster.until("the cut is reported", |view| !view.links.is_empty()).await;
     if view.leader().is_none_or(|leader| leader.id == old) {
-        assert!(["slow", "stalled"].contains(&said(&view)), "{:?}", verdict(&view));
+        assert!(["slow", "stalled"].contains(&agreed_verdict(&view)), "{:?}", verdict(&view));
     }
     let is_replaced = |view: &ClusterView| {
         view.leader().is_some_and(|leader| leader.id != old) && verdict(view).is_good() && up(view) == Some(2)
     };
     let view = cluster.until("another node leads", is_replaced).await;
-    assert!(["idle", "ok"].contains(&said(&view)));
+    assert!(["idle", "ok"].contains(&agreed_verdict(&view)));
     assert_eq!(spare(&view), 0);
     cluster.end().await;
 }
 
-/// A leader on the smaller side of a partition takes no writes, whatever it says of itself.
-async fn two_and_three_nodes(mut cluster: Driven) {
-    let old = cluster.until("all is well", is_good).await.leader().expect("it leads").id;
+/// Puts the leader on the minority side of a partition, where it cannot commit writes.
+async fn check_leader_in_minority(mut cluster: Driven) {
+    let old = cluster.until("a healthy cluster", is_healthy).await.leader().expect("there should be a leader").id;
     let others: Vec<_> = (1..=5).map(NodeId).filter(|node| *node != old).collect();
     cluster
         .all_good(&["load 20/s", &format!("partition {old},{}/{},{},{}", others[0], others[1], others[2], others[3])])
         .await;
-    let sides = |view: &ClusterView| {
+    let majority_has_leader = |view: &ClusterView| {
         let is_old = view.leader().is_none_or(|leader| leader.id == old);
         let is_cut = others[1..].iter().all(|other| !view.are_connected(old, *other));
-        // Whatever a view shows after the cut: the old leader never takes writes.
-        assert!(!is_cut || !is_old || !["ok", "idle"].contains(&said(view)), "{:?}", verdict(view));
+        // After the partition, no view may report healthy writes under the old leader.
+        assert!(!is_cut || !is_old || !["ok", "idle"].contains(&agreed_verdict(view)), "{:?}", verdict(view));
         !is_old && verdict(view).is_good() && up(view) == Some(3)
     };
-    let view = cluster.until("the larger side has a leader", sides).await;
-    assert!(["ok", "idle"].contains(&said(&view)), "{:?}", verdict(&view));
+    let view = cluster.until("the larger side has a leader", majority_has_leader).await;
+    assert!(["ok", "idle"].contains(&agreed_verdict(&view)), "{:?}", verdict(&view));
     assert_eq!(spare(&view), 0);
-    let why = cluster.good("why leader").await;
-    assert!(matches!(&why, Answer::Done(why) if why.contains("leads") || why.contains("every entry")), "{why:?}");
+    let explanation = cluster.good("why leader").await;
+    assert!(
+        matches!(&explanation, Answer::Done(explanation) if explanation.contains("leads") || explanation.contains("every entry")),
+        "{explanation:?}"
+    );
     cluster.good("heal").await;
-    let view = cluster.until("all is well", is_good).await;
+    let view = cluster.until("a healthy cluster", is_healthy).await;
     let Reason::Interrupted { outage, .. } = answer(&view, Topic::Outage).reason else {
         panic!("{:?}", view.past.interruptions)
     };
@@ -148,10 +154,10 @@ async fn two_and_three_nodes(mut cluster: Driven) {
     cluster.end().await;
 }
 
-/// What the leader sends is lost, or what it is sent.
-async fn a_leader_cut_off_in_one_direction(mut cluster: Driven, from_leader: bool) {
-    let direction = if from_leader { "what it sends is lost" } else { "what it is sent is lost" };
-    let old = cluster.until("all is well", is_good).await.leader().expect("it leads").id;
+/// Drops either all messages from the leader or all messages to the leader.
+async fn check_one_way_isolation(mut cluster: Driven, from_leader: bool) {
+    let direction = if from_leader { "messages from the leader are lost" } else { "messages to the leader are lost" };
+    let old = cluster.until("a healthy cluster", is_healthy).await.leader().expect("there should be a leader").id;
     for other in (1..=3).map(NodeId).filter(|node| *node != old) {
         let (from, to) = if from_leader { (old, other) } else { (other, old) };
         cluster.good(&format!("cut {from}>{to}")).await;
@@ -160,220 +166,222 @@ async fn a_leader_cut_off_in_one_direction(mut cluster: Driven, from_leader: boo
         view.leader().is_some_and(|leader| leader.id != old) && verdict(view).is_good() && up(view) == Some(2)
     };
     let view = cluster.until(direction, is_replaced).await;
-    said(&view);
+    agreed_verdict(&view);
     assert_eq!(spare(&view), 0, "{direction}");
     cluster.end().await;
 }
 
-/// A follower acknowledges nothing any more, and answers all the same.
-async fn a_follower_with_a_stalled_disk(mut cluster: Driven) {
-    let view = cluster.until("all is well", is_good).await;
+/// Stalls a follower's disk, so that the follower answers heartbeats but acknowledges no entries.
+async fn check_stalled_follower(mut cluster: Driven) {
+    let view = cluster.until("a healthy cluster", is_healthy).await;
     assert_eq!(spare(&view), 1);
-    let leader = view.leader().expect("it leads").id;
-    let other = view.nodes.iter().map(|node| node.id).find(|node| *node != leader).expect("a follower");
+    let leader = view.leader().expect("there should be a leader").id;
+    let other = view.nodes.iter().map(|node| node.id).find(|node| *node != leader).expect("there should be a follower");
     cluster.all_good(&["load 20/s", &format!("slow-disk {other} 10s")]).await;
-    let view = cluster.until("it is no spare", |view| verdict(view).is_good() && spare(view) == 0).await;
-    assert!(["idle", "ok"].contains(&said(&view)));
+    let view = cluster.until("no failure is tolerated", |view| verdict(view).is_good() && spare(view) == 0).await;
+    assert!(["idle", "ok"].contains(&agreed_verdict(&view)));
     assert_eq!(up(&view), Some(3));
     cluster.end().await;
 }
 
-/// Two followers do not hear each other: without their leader neither could be elected by the other.
-async fn a_broken_link_between_followers(mut cluster: Driven) {
-    let view = cluster.until("all is well", is_good).await;
+/// Cuts the link between the two followers, so that they could not elect a leader on their own.
+async fn check_cut_between_followers(mut cluster: Driven) {
+    let view = cluster.until("a healthy cluster", is_healthy).await;
     assert_eq!(spare(&view), 1);
-    let leader = view.leader().expect("it leads").id;
+    let leader = view.leader().expect("there should be a leader").id;
     let followers: Vec<_> = (1..=3).map(NodeId).filter(|node| *node != leader).collect();
     cluster.good(&format!("cut {}>{}", followers[0], followers[1])).await;
     let view = cluster.until("the cut is reported", |view| !view.links.is_empty() && spare(view) == 0).await;
-    assert!(["ok", "idle"].contains(&said(&view)), "{:?}", verdict(&view));
+    assert!(["ok", "idle"].contains(&agreed_verdict(&view)), "{:?}", verdict(&view));
     assert_eq!(up(&view), Some(3));
     assert_eq!(answer(&view, Topic::Failures).reason, Reason::MayFail { spare: 0, critical: vec![leader] });
     cluster.end().await;
 }
 
-/// The end of a follower's log is gone from its disk: it may not vote until its leader has made it whole. Processes are
-/// killed and started by `processes`, tasks by the console.
-async fn a_node_that_lost_entries(
-    mut cluster: Driven,
-    folder: impl Fn(NodeId) -> PathBuf,
-    mut processes: Option<&mut Nodes>,
-) {
+/// Truncates a follower's log on disk. The follower must stay quarantined until the leader has
+/// repaired the log. The node is restarted through `processes` if given, and otherwise by the
+/// console.
+async fn check_truncated_log(mut cluster: Driven, dir: impl Fn(NodeId) -> PathBuf, mut processes: Option<&mut Nodes>) {
     for number in 0..12 {
         cluster.good(&format!("submit SET lost-{number} soon")).await;
     }
-    let view = cluster.until("all is well", is_good).await;
-    let leader = view.leader().expect("it leads").id;
-    let node = (1..=3).map(NodeId).find(|node| *node != leader).expect("a follower");
+    let view = cluster.until("a healthy cluster", is_healthy).await;
+    let leader = view.leader().expect("there should be a leader").id;
+    let node = (1..=3).map(NodeId).find(|node| *node != leader).expect("there should be a follower");
     cluster.all_good(&["wait converged", &format!("isolate {node}")]).await;
     match &mut processes {
         Some(nodes) => nodes.kill(node.0),
         None => cluster.all_good(&[&format!("crash {node}"), &format!("wait down {node}")]).await,
     }
-    let folder = folder(node);
-    let bytes = journal_bytes(&folder);
-    std::fs::write(journal(&folder), &bytes[..find(&bytes, b"lost-6")]).expect("a file of our own");
+    let dir = dir(node);
+    let bytes = journal_bytes(&dir);
+    std::fs::write(journal(&dir), &bytes[..find(&bytes, b"lost-6")]).expect("the file should be writable");
     match processes {
         Some(nodes) => nodes.restart(node.0),
         None => cluster.all_good(&[&format!("restart {node}")]).await,
     }
-    let is_doubted = |view: &ClusterView| view.node(node).is_some_and(NodeView::is_quarantined);
-    let view = cluster.until("it is in quarantine", is_doubted).await;
-    assert!(["ok", "idle"].contains(&said(&view)), "{:?}", verdict(&view));
+    let is_quarantined = |view: &ClusterView| view.node(node).is_some_and(NodeView::is_quarantined);
+    let view = cluster.until("the node is quarantined", is_quarantined).await;
+    assert!(["ok", "idle"].contains(&agreed_verdict(&view)), "{:?}", verdict(&view));
     assert_eq!(spare(&view), 0);
     let check = judge(&view, &CheckArguments { expect: 3, ..CheckArguments::default() });
     assert!(check.line.contains(&format!("{node} is in quarantine")), "{}", check.line);
     cluster.good("heal").await;
-    cluster.until("its leader has made it whole", is_good).await;
+    cluster.until("the log is repaired", is_healthy).await;
     cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn writes_are_stalled_while_no_disk_answers() {
-    disks_that_stall(in_process(3)).await;
+async fn stalled_disks_are_reported_as_stalled_writes() {
+    check_stalled_disks(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
-    disks_that_stall(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_stalled_disks(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_election_is_promised_while_no_two_nodes_reach_each_other() {
-    nodes_that_are_all_apart(in_process(3)).await;
+async fn full_partition_is_reported_as_stalled_writes() {
+    check_full_partition(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
-    nodes_that_are_all_apart(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_full_partition(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_cut_off_takes_no_writes() {
-    a_leader_that_is_cut_off(in_process(3)).await;
+async fn isolated_leader_is_not_reported_as_writable() {
+    check_isolated_leader(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
-    a_leader_that_is_cut_off(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_isolated_leader(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_on_the_smaller_side_of_a_partition_takes_no_writes() {
-    two_and_three_nodes(in_process(5)).await;
+async fn leader_in_minority_is_not_reported_as_writable() {
+    check_leader_in_minority(in_process(5)).await;
     let nodes = Nodes::start(5, &[]);
-    two_and_three_nodes(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_leader_in_minority(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn a_leader_that_is_cut_off_in_one_direction_is_replaced_and_does_not_count() {
+async fn one_way_isolated_leader_is_replaced_and_not_counted_as_up() {
     for from_leader in [true, false] {
-        a_leader_cut_off_in_one_direction(in_process(3), from_leader).await;
+        check_one_way_isolation(in_process(3), from_leader).await;
         let nodes = Nodes::start(3, &[]);
-        a_leader_cut_off_in_one_direction(attached(&nodes, Arc::new(Tcp)).await, from_leader).await;
+        check_one_way_isolation(attached(&nodes, Arc::new(Tcp)).await, from_leader).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn a_follower_whose_disk_stalls_is_up_and_no_spare() {
-    a_follower_with_a_stalled_disk(in_process(3)).await;
+async fn follower_with_stalled_disk_is_up_but_reduces_fault_tolerance() {
+    check_stalled_follower(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
-    a_follower_with_a_stalled_disk(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_stalled_follower(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_broken_link_between_two_followers_makes_their_leader_irreplaceable() {
-    a_broken_link_between_followers(in_process(3)).await;
+async fn cut_between_followers_makes_leader_single_point_of_failure() {
+    check_cut_between_followers(in_process(3)).await;
     let nodes = Nodes::start(3, &[]);
-    a_broken_link_between_followers(attached(&nodes, Arc::new(Tcp)).await).await;
+    check_cut_between_followers(attached(&nodes, Arc::new(Tcp)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_in_quarantine_is_called_so_and_is_no_spare() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let disks = Disks::Folder(folder.path().to_owned());
+async fn quarantined_node_is_reported_and_reduces_fault_tolerance() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let disks = Disks::Folder(dir.path().to_owned());
     let tasks = Driven::start(Spec { seed: 11, disks, ..Spec::new(3).real_time() });
-    a_node_that_lost_entries(tasks, |node| node_dir(folder.path(), node), None).await;
+    check_truncated_log(tasks, |node| node_dir(dir.path(), node), None).await;
     let mut nodes = Nodes::start(3, &[]);
     let console = attached(&nodes, Arc::new(Tcp)).await;
     let root = nodes.path("");
-    a_node_that_lost_entries(console, |node| root.join(format!("n{}", node.0)), Some(&mut nodes)).await;
+    check_truncated_log(console, |node| root.join(format!("n{}", node.0)), Some(&mut nodes)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_hangs_does_not_count_although_its_connection_is_open() {
-    // Nodes as tasks share their threads: none can hang alone, and whoever asks for it is told so.
+async fn hung_node_with_open_connection_is_not_counted_as_up() {
+    // In-process nodes share threads, so pausing one of them is refused.
     let mut tasks = in_process(3);
     let refused = tasks.ask("pause n1").await;
-    assert!(matches!(&refused, Answer::Refused { why, .. } if why.contains("--processes")), "{refused:?}");
+    assert!(
+        matches!(&refused, Answer::Refused { why: explanation, .. } if explanation.contains("--processes")),
+        "{refused:?}"
+    );
     tasks.end().await;
     let nodes = Nodes::start(3, &[]);
     let mut console = attached(&nodes, Arc::new(Tcp)).await;
-    let view = console.until("all is well", is_good).await;
+    let view = console.until("a healthy cluster", is_healthy).await;
     assert_eq!((up(&view), spare(&view)), (Some(3), 1));
-    let leader = view.leader().expect("it leads").id;
+    let leader = view.leader().expect("there should be a leader").id;
     nodes.pause(leader.0);
     let is_replaced = |view: &ClusterView| {
         view.leader().is_some_and(|now| now.id != leader) && verdict(view).is_good() && up(view) == Some(2)
     };
-    let view = console.until("another node leads, and this one does not count", is_replaced).await;
+    let view = console.until("another node leads, and the paused node is down", is_replaced).await;
     assert_eq!(spare(&view), 0);
-    assert_ne!(presence(&view, view.node(leader).expect("a member")), Presence::Up);
-    said(&view);
+    assert_ne!(presence(&view, view.node(leader).expect("the node should exist")), Presence::Up);
+    agreed_verdict(&view);
     nodes.unpause(leader.0);
-    console.until("all is well", is_good).await;
+    console.until("a healthy cluster", is_healthy).await;
     console.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_console_whose_own_network_is_gone_says_that_it_knows_nothing() {
+async fn disconnected_console_reports_unknown_verdict() {
     use crate::support::unplugged::Cable;
     let nodes = Nodes::start(3, &[]);
     let cable = Cable::new();
     let mut console = attached(&nodes, Arc::clone(&cable) as Arc<dyn Net>).await;
-    console.until("all is well", is_good).await;
+    console.until("a healthy cluster", is_healthy).await;
     cable.plug(false);
     let is_good_or_unknown = |view: &ClusterView| {
-        let word = said(view);
-        assert!(["idle", "ok", "unknown"].contains(&word), "the cluster works all the time: {word}");
-        word == "unknown"
+        let name = agreed_verdict(view);
+        assert!(["idle", "ok", "unknown"].contains(&name), "the cluster should never appear unhealthy: {name}");
+        name == "unknown"
     };
-    console.until("nothing is known", is_good_or_unknown).await;
-    // The connections are given up after a while: that is no news of the cluster either.
+    console.until("an unknown verdict", is_good_or_unknown).await;
+    // The verdict must stay unknown after the connections time out.
     let is_lost = |view: &ClusterView| view.running() == 0;
     let view = console.until("the connections are lost", is_lost).await;
-    assert_eq!(said(&view), "unknown");
+    assert_eq!(agreed_verdict(&view), "unknown");
     cable.plug(true);
-    console.until("all is well", is_good).await;
+    console.until("a healthy cluster", is_healthy).await;
     console.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rate_is_that_of_the_cluster_whoever_writes() {
+async fn write_rate_includes_other_consoles() {
     let nodes = Nodes::start(3, &[]);
     let mut writer = attached(&nodes, Arc::new(Tcp)).await;
     let mut watcher = attached(&nodes, Arc::new(Tcp)).await;
     writer.good("load 50/s").await;
     let writes = |view: &ClusterView| matches!(verdict(view), Verdict::Ok { per_second: Some(10.0..), .. });
-    let view = watcher.until("it sees the writes of another console", writes).await;
-    assert_eq!((said(&view), view.clients.applied), ("ok", 0));
+    let view = watcher.until("the writes of another console", writes).await;
+    assert_eq!((agreed_verdict(&view), view.clients.applied), ("ok", 0));
     watcher.end().await;
     writer.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_consoles_agree_although_one_does_not_reach_a_node() {
+async fn consoles_agree_when_one_cannot_reach_a_node() {
     use crate::support::unplugged::Cable;
     let nodes = Nodes::start(3, &[]);
-    let mut whole = attached(&nodes, Arc::new(Tcp)).await;
-    let view = whole.until("all is well", is_good).await;
-    let leader = view.leader().expect("it leads").id;
-    let follower = view.nodes.iter().map(|node| node.id).find(|node| *node != leader).expect("another");
+    let mut connected = attached(&nodes, Arc::new(Tcp)).await;
+    let view = connected.until("a healthy cluster", is_healthy).await;
+    let leader = view.leader().expect("there should be a leader").id;
+    let follower =
+        view.nodes.iter().map(|node| node.id).find(|node| *node != leader).expect("there should be a follower");
     let cable = Cable::without(nodes.control(follower.0));
     let mut partial = attached(&nodes, cable).await;
-    let lacks = |view: &ClusterView| {
+    let is_up_but_unreachable = |view: &ClusterView| {
         let state = view.node(follower).map(|node| node.run_state.clone());
         verdict(view).is_good() && matches!(state, Some(RunState::Unreachable { .. })) && up(view) == Some(3)
     };
-    // Its leader hears the node, so it counts; the console says by itself that it does not reach it.
-    let seen = partial.until("it knows of the third node from the others", lacks).await;
-    let view = whole.until("all is well", is_good).await;
-    // Both verdicts are good. One may be `ok` and the other `idle`, because the views differ in age.
+    // The follower counts as up because the leader reaches it, although this console cannot.
+    let seen = partial.until("the unreachable follower counts as up", is_up_but_unreachable).await;
+    let view = connected.until("a healthy cluster", is_healthy).await;
+    // Both verdicts are good. One may be `ok` and the other `idle`, because the views differ in
+    // age.
     assert_eq!((up(&seen), spare(&seen)), (up(&view), spare(&view)));
     partial.end().await;
-    whole.end().await;
+    connected.end().await;
 }

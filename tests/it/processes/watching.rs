@@ -1,4 +1,4 @@
-//! What real nodes tell a console at once, and what they spare it.
+//! Tests which updates a node sends to a console immediately, and which it rate-limits.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,52 +16,58 @@ use crate::support::scripted::{spec, wait_for_snapshot};
 use crate::support::wait::{TIMEOUT, with_timeout};
 
 async fn follow(nodes: &Nodes, id: u64, detail: FollowDetail) -> Connection {
-    let tokens = Tokens::read(&nodes.path("tokens")).expect("they were written");
+    let tokens = Tokens::read(&nodes.path("tokens")).expect("the file should be readable");
     let token = Some(Arc::new(tokens.holders()[0].token.clone()));
     let connection = Connection::open(ConnectionSpec { token, detail, ..spec(nodes.control(id)) });
-    wait_for_snapshot(&connection, |heard| heard.node_state.is_some()).await;
+    wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     connection
 }
 
-/// The leader that a node tells of, once it has one in a term after `term`.
+/// Waits until the node reports a leader in a term after `term`, and returns that leader and term.
 async fn leader_after(connection: &Connection, term: Term) -> (NodeId, Term) {
-    let leader = |heard: &raft_tui::server::control::client::NodeSnapshot| {
-        let status = heard.node_state.as_ref()?.status()?;
+    let leader = |snapshot: &raft_tui::server::control::client::NodeSnapshot| {
+        let status = snapshot.node_state.as_ref()?.status()?;
         Some((status.leader?, status.hard_state.current_term)).filter(|(_, now)| *now > term)
     };
-    leader(&wait_for_snapshot(connection, |heard| leader(heard).is_some()).await).expect("it was waited for")
+    leader(&wait_for_snapshot(connection, |snapshot| leader(snapshot).is_some()).await)
+        .expect("there should be a leader")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_leader_is_told_long_before_the_next_state_is_due() {
+async fn leader_change_is_pushed_before_next_periodic_state() {
     let mut nodes = Nodes::start(3, &[]);
     let rarely = FollowDetail::States { every_ms: 60_000 };
     let (leader, term) = leader_after(&follow(&nodes, 1, rarely).await, Term(0)).await;
-    let began = Instant::now();
+    let started = Instant::now();
     let other = follow(&nodes, leader.0 % 3 + 1, rarely).await;
     nodes.kill(leader.0);
     leader_after(&other, term).await;
-    assert!(began.elapsed().as_secs() < 60);
+    assert!(started.elapsed().as_secs() < 60);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_busy_node_tells_of_a_thousand_commands_a_second() {
+async fn busy_node_limits_applied_events_to_1000_per_second() {
     let nodes = Nodes::start(1, &[]);
     let mut console = follow(&nodes, 1, FollowDetail::Everything { every_ms: 1_000 }).await;
     let client = raft_tui::Client::builder([nodes.control(1)]).token_file(nodes.path("tokens"));
-    let client = client.client_timeout(TIMEOUT).connect().await.expect("the node answers");
-    let (began, mut writers) = (Instant::now(), JoinSet::new());
+    let client = client.client_timeout(TIMEOUT).connect().await.expect("the connection should succeed");
+    let started = Instant::now();
+    let mut writers = JoinSet::new();
     for _ in 0..500 {
-        let (client, command) = (client.clone(), KvCommand::Set { key: "k".into(), value: "v".into() }.encode());
+        let client = client.clone();
+        let command = KvCommand::Set { key: "k".into(), value: "v".into() }.encode();
         writers.spawn(async move { while client.submit(command.clone()).await.is_ok() {} });
     }
-    let (mut told, mut last) = (0, 0);
+    let mut received = 0;
+    let mut last = 0;
     while last < 8_000 {
-        if let NodeEvent::Event(event) = with_timeout(console.events().recv()).await.expect("it is connected")
+        if let NodeEvent::Event(event) =
+            with_timeout(console.events().recv()).await.expect("the connection should stay open")
             && let ClusterEventKind::Applied { index, .. } = event.what
         {
-            (told, last) = (told + 1, index.0);
+            received = received + 1;
+            last = index.0;
         }
     }
-    assert!(told <= 2_001 + began.elapsed().as_millis(), "{told} in {:?}", began.elapsed());
+    assert!(received <= 2_001 + started.elapsed().as_millis(), "{received} in {:?}", started.elapsed());
 }

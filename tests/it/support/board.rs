@@ -1,36 +1,38 @@
-//! Boards of safety for pictures of clusters.
+//! Sample data for the safety panel of a cluster view.
 
 use raft_tui::model::{Alarm, ClusterView, RuleView, SafetyRule, SafetyVerdict, SafetyView};
 use raft_tui::raft::NodeId;
 
 use super::views::healthy;
 
-/// A board on which every rule holds.
+/// Returns a safety view in which every rule holds.
 pub fn whole(members: usize) -> SafetyView {
     let line =
-        |(place, rule): (usize, SafetyRule)| RuleView { rule, verdict: SafetyVerdict::Ok, checks: 8_412 >> place };
+        |(index, rule): (usize, SafetyRule)| RuleView { rule, verdict: SafetyVerdict::Ok, checks: 8_412 >> index };
     let rules = SafetyRule::ALL.into_iter().enumerate().map(line).collect();
     SafetyView { rules, missing: None, covered: members, members, missed: 0 }
 }
 
-/// So many nodes have not reported lately, and cannot be judged.
-pub fn unheard(view: &mut ClusterView, nodes: usize, why: &str) {
+/// Marks the safety rules as unknown because `nodes` nodes have not reported recently.
+pub fn unheard(view: &mut ClusterView, nodes: usize, reason: &str) {
     for line in view.safety.rules.iter_mut().filter(|line| line.rule != SafetyRule::Linearizability) {
-        line.verdict = SafetyVerdict::Unknown { reason: why.into() };
+        line.verdict = SafetyVerdict::Unknown { reason: reason.into() };
     }
-    (view.safety.missing, view.safety.covered) = (Some(why.into()), view.nodes.len() - nodes);
+    view.safety.missing = Some(reason.into());
+    view.safety.covered = view.nodes.len() - nodes;
 }
 
-/// Two nodes have committed different entries, and the console has not written anything.
+/// Returns a cluster in which two nodes have committed different entries at the same index. The
+/// console has not sent any writes.
 pub fn unsafe_cluster() -> ClusterView {
     let mut view = healthy(5);
     let evidence = "n1 commits 128@6 where 128@7 is committed";
     let violated = SafetyVerdict::Violated { evidence: evidence.into(), node: Some(NodeId(1)), at_us: 41_200_000 };
     view.safety.rules[4].verdict = violated;
-    for place in [8, 9] {
+    for index in [8, 9] {
         let reason = "no writes from this console yet".into();
-        view.safety.rules[place] =
-            RuleView { verdict: SafetyVerdict::Unknown { reason }, checks: 0, ..view.safety.rules[place].clone() };
+        view.safety.rules[index] =
+            RuleView { verdict: SafetyVerdict::Unknown { reason }, checks: 0, ..view.safety.rules[index].clone() };
     }
     let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
     view.alarms.push(Alarm::new(NodeId(1), text));

@@ -1,4 +1,4 @@
-//! Runs one subcommand of the real binary to its end, without the settings of whoever runs the tests.
+//! Runs a subcommand of the real binary to completion, in an empty environment.
 
 use std::process::{Child, Command};
 
@@ -15,20 +15,22 @@ impl Drop for Owned {
     }
 }
 
-/// Changes the syncs of a running process until the result is dropped. `how` is in the syntax of strace, such as `error=EIO`.
+/// Injects a fault into the sync calls of a running process until the result is dropped. `fault`
+/// uses the syntax of strace, such as `error=EIO`.
 #[cfg(target_os = "linux")]
-pub fn tamper_with_syncs(pid: u32, how: &str) -> Owned {
+pub fn tamper_with_syncs(pid: u32, fault: &str) -> Owned {
     let mut strace = Command::new("strace");
     strace.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-p", &pid.to_string()]);
-    Owned(strace.args(["-e", &format!("inject=fsync,fdatasync:{how}")]).spawn().expect("strace starts"))
+    Owned(strace.args(["-e", &format!("inject=fsync,fdatasync:{fault}")]).spawn().expect("the process should start"))
 }
 
-/// What a command printed, and its exit code.
+/// The exit code and output of a finished command.
 #[derive(Debug)]
 pub struct Ran {
     pub code: i32,
     pub stdout: String,
-    /// Standard output and standard error, with all white space reduced to single blanks.
+    /// Standard output followed by standard error, with each run of whitespace reduced to one
+    /// space.
     pub text: String,
 }
 
@@ -47,7 +49,7 @@ pub fn run_with(arguments: &[&str], environment: &[(&str, &str)]) -> Ran {
 }
 
 pub fn finish(command: &mut Command) -> Ran {
-    let output = command.output().expect("it runs");
+    let output = command.output().expect("the command should run");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let text = format!("{stdout} {}", String::from_utf8_lossy(&output.stderr));
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -395,8 +395,8 @@ impl Console {
                 self.state = Some(whole);
             }
             FromNode::Change { parts, .. } => {
-                let picture = self.state.as_mut().expect("a full state should precede a delta");
-                apply(picture, parts).expect("the state parts should apply");
+                let state = self.state.as_mut().expect("a full state should precede a delta");
+                apply(state, parts).expect("the state parts should apply");
             }
             _ => {}
         }
@@ -419,10 +419,10 @@ impl Console {
         self.wait_for_reply(id).await
     }
 
-    pub async fn wait_for_reply(&mut self, wanted: u64) -> ControlReply {
+    pub async fn wait_for_reply(&mut self, expected: u64) -> ControlReply {
         loop {
             match self.receive().await.expect("the connection should stay open") {
-                FromNode::Reply { id, reply } if id == wanted => return reply,
+                FromNode::Reply { id, reply } if id == expected => return reply,
                 _ => {}
             }
         }

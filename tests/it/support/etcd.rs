@@ -21,19 +21,19 @@ use super::wait::{retry, until};
 
 pub const CLIENT_PORT: u16 = 23_790;
 pub const METRICS_PORT: u16 = 23_810;
-/// A plain port for the test's own calls, whatever the client port requires.
+/// A port without TLS for the test's own requests, which works even if the client port needs TLS.
 pub const ADMIN_PORT: u16 = 23_795;
 const RELAY_PORT: u16 = 23_800;
 const PEER_PORT: u16 = 23_801;
 
-/// The etcd to test, which `$RAFT_TUI_ETCD` overrides. Without one, the test is skipped.
+/// Returns the etcd binary, which `$RAFT_TUI_ETCD` overrides. Skips the test if there is none.
 pub fn program() -> Option<PathBuf> {
     std::env::var_os("RAFT_TUI_ETCD").map(PathBuf::from).or_else(|| require_server("etcd-3.5", "etcd"))
 }
 
 pub struct Etcd {
     program: PathBuf,
-    /// The first three parts of the members' addresses.
+    /// The first three octets of the members' IP addresses.
     subnet: String,
     members: Vec<Option<Owned>>,
     flags: Vec<String>,
@@ -51,7 +51,7 @@ impl Drop for Writer {
     }
 }
 
-/// One request over plain HTTP; `None` if there is no JSON reply.
+/// Sends a request over plain HTTP. Returns `None` if there is no JSON reply.
 fn http(address: &str, path: &str, body: Option<&Value>) -> Option<Value> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
@@ -68,17 +68,18 @@ fn put(address: &str, bytes: usize) -> Option<Value> {
 }
 
 impl Etcd {
-    /// Three members that have not started yet; `None` after skipping the test if there is no etcd.
+    /// Prepares a cluster without starting it. Skips the test and returns `None` if etcd is
+    /// missing.
     pub fn new() -> Option<Self> {
         static CLUSTERS: AtomicU32 = AtomicU32::new(0);
         let program = program()?;
         let subnet =
             format!("127.{}.{}", 64 + std::process::id() % 190, CLUSTERS.fetch_add(1, Ordering::Relaxed) % 256);
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
         Some(Self { program, subnet, members: Vec::new(), flags: Vec::new(), cuts: Arc::default(), directory })
     }
 
-    /// Three running members, with these flags.
+    /// Starts three members with the given flags.
     pub fn start(flags: &[&str]) -> Option<Self> {
         Some(Self::new()?.with(flags))
     }
@@ -93,18 +94,19 @@ impl Etcd {
         self
     }
 
-    fn add(&mut self, member: usize, of: usize, state: &str) {
+    fn add(&mut self, member: usize, cluster_size: usize, state: &str) {
         relay::start(self.address(member, RELAY_PORT), self.address(member, PEER_PORT), &self.cuts);
-        self.members.push(Some(self.spawn(member, of, state)));
+        self.members.push(Some(self.spawn(member, cluster_size, state)));
     }
 
-    fn spawn(&self, member: usize, of: usize, state: &str) -> Owned {
+    fn spawn(&self, member: usize, cluster_size: usize, state: &str) -> Owned {
         let scheme = if self.flags.iter().any(|flag| flag.starts_with("--cert-file")) { "https" } else { "http" };
         let url = |port| format!("http://{}", self.address(member, port));
         let client = format!("{scheme}://{}", self.address(member, CLIENT_PORT));
         let has_http_port = self.flags.iter().any(|flag| flag.starts_with("--listen-client-http-urls"));
         let listen = if has_http_port { client.clone() } else { format!("{client},{}", url(ADMIN_PORT)) };
-        let peers = (0..of).map(|peer| format!("{}=http://{}", Self::name(peer), self.address(peer, RELAY_PORT)));
+        let peers =
+            (0..cluster_size).map(|peer| format!("{}=http://{}", Self::name(peer), self.address(peer, RELAY_PORT)));
         let mut command = Command::new(&self.program);
         command
             .env_clear()
@@ -116,7 +118,14 @@ impl Etcd {
             .args(["--listen-metrics-urls", &url(METRICS_PORT), "--initial-cluster-state", state])
             .args(["--initial-cluster", &peers.collect::<Vec<_>>().join(",")])
             .args(self.flags.iter().map(|flag| flag.replace("{host}", &self.host(member))));
-        Owned(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("etcd starts"))
+        Owned(
+            command
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("the process should start"),
+        )
     }
 
     pub fn name(member: usize) -> String {
@@ -135,15 +144,15 @@ impl Etcd {
         format!("etcd://{}", self.address(member, CLIENT_PORT))
     }
 
-    /// The major and minor version, and the patch.
+    /// Returns etcd's major, minor and patch version.
     pub fn version(&self) -> Vec<u32> {
-        let output = Command::new(&self.program).arg("--version").output().expect("etcd runs");
+        let output = Command::new(&self.program).arg("--version").output().expect("the command should run");
         let text = String::from_utf8_lossy(&output.stdout);
-        let version = text.split_whitespace().nth(2).expect("etcd Version: X.Y.Z");
-        version.split('.').map(|number| number.parse().expect("a number")).collect()
+        let version = text.split_whitespace().nth(2).expect("etcd should print its version");
+        version.split('.').map(|number| number.parse().expect("the number should parse")).collect()
     }
 
-    /// A call through etcd's JSON gateway.
+    /// Repeats a request to etcd's JSON gateway until it succeeds.
     pub fn post(&self, member: usize, path: &str, body: &Value) -> Value {
         let address = self.address(member, ADMIN_PORT);
         until(path, || http(&address, path, Some(body)).filter(|reply| reply.get("code").is_none()))
@@ -153,7 +162,7 @@ impl Etcd {
         Some(http(&self.address(member, ADMIN_PORT), "/debug/vars", None)?["raft.status"].take())
     }
 
-    /// The leader that all members follow, and a follower.
+    /// Waits until all members agree on the leader, and returns the leader and one follower.
     pub fn leader(&self) -> (usize, usize) {
         until("all members follow one leader", || {
             let all: Vec<_> = (0..self.members.len()).map(|member| self.raft_status(member)).collect::<Option<_>>()?;
@@ -164,13 +173,14 @@ impl Etcd {
         })
     }
 
-    /// Whether etcd accepted a value of so many bytes.
+    /// Writes a value of `bytes` bytes, and returns whether etcd accepted it.
     pub fn put(&self, member: usize, bytes: usize) -> bool {
         put(&self.address(member, ADMIN_PORT), bytes).is_some_and(|reply| reply.get("header").is_some())
     }
 
     pub fn keep_writing(&self, member: usize) -> Writer {
-        let (stop, address) = (Arc::new(AtomicBool::new(false)), self.address(member, ADMIN_PORT));
+        let stop = Arc::new(AtomicBool::new(false));
+        let address = self.address(member, ADMIN_PORT);
         let stopped = Arc::clone(&stop);
         let write = move || {
             while !stopped.load(Ordering::Relaxed) {
@@ -185,7 +195,8 @@ impl Etcd {
         format!("http://{}", self.address(member, RELAY_PORT))
     }
 
-    /// Starts a fourth member that has been added. These flags override the usual ones.
+    /// Starts a fourth member, which must already be in the member list. `flags` override the
+    /// defaults.
     pub fn join(&mut self, flags: &str) {
         self.flags.extend(flags.split(' ').map(str::to_owned));
         self.add(3, 4, "new");
@@ -214,18 +225,18 @@ impl Etcd {
     }
 
     fn pid(&self, member: usize) -> u32 {
-        self.members[member].as_ref().expect("it runs").0.id()
+        self.members[member].as_ref().expect("the node should be running").0.id()
     }
 
     pub fn signal(&self, member: usize, signal: Signal) {
-        let pid = Pid::from_raw(self.pid(member).cast_signed()).expect("a process id");
-        kill_process(pid, signal).expect("a process of our own");
+        let pid = Pid::from_raw(self.pid(member).cast_signed()).expect("the pid should be valid");
+        kill_process(pid, signal).expect("the signal should be sent");
     }
 
-    /// Stops all bytes on these links, and heals the others.
+    /// Blocks all traffic on the given links, and unblocks all other links.
     pub fn cut(&self, links: &[(usize, usize)]) {
         let link = |(from, to): &(usize, usize)| (self.address(*from, RELAY_PORT), self.address(*to, RELAY_PORT));
-        *self.cuts.lock().expect("no holder panics") = links.iter().map(link).collect();
+        *self.cuts.lock().expect("the mutex should not be poisoned") = links.iter().map(link).collect();
     }
 
     /// Delays each of a member's syncs until the result is dropped.
@@ -233,21 +244,22 @@ impl Etcd {
         tamper_with_syncs(self.pid(member), &format!("delay_enter={}", delay.as_micros()))
     }
 
-    /// Runs a subcommand through one member until its result is as expected. Each run is a new console.
+    /// Repeats a subcommand against one member until `expected` accepts the output. Each attempt
+    /// starts a new process.
     pub fn until(&self, member: usize, arguments: &[&str], expected: impl Fn(&Ran) -> bool) -> Ran {
         until_ran(&[arguments, &["--endpoints", &self.endpoint(member)]].concat(), expected)
     }
 }
 
-/// Runs a subcommand until its result is as expected.
+/// Repeats a subcommand until `expected` accepts the output.
 pub fn until_ran(arguments: &[&str], expected: impl Fn(&Ran) -> bool) -> Ran {
-    let began = Instant::now();
+    let started = Instant::now();
     retry(|| {
-        let ran = run(arguments);
-        println!("{:.1?} {}: {} {}", began.elapsed(), arguments[0], ran.code, ran.text);
-        if expected(&ran) {
-            return Ok(ran);
+        let output = run(arguments);
+        println!("{:.1?} {}: {} {}", started.elapsed(), arguments[0], output.code, output.text);
+        if expected(&output) {
+            return Ok(output);
         }
-        Err(format!("{arguments:?}: {ran:?}"))
+        Err(format!("{arguments:?}: {output:?}"))
     })
 }

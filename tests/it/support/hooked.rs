@@ -1,4 +1,5 @@
-//! Three members in network namespaces, run as services, and a context whose hooks break them with `examples/raft-fault`.
+//! A cluster for testing fault hooks. Three members run as services in network namespaces, and the
+//! hooks inject faults with `examples/raft-fault`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -10,7 +11,8 @@ use super::lan::{Lan, OPERATOR, address};
 use super::nodes::PROGRAM;
 use super::require::{Need, require};
 
-/// A service manager: `service start|stop HOST`. Members end by themselves if the test is killed.
+/// A minimal service manager, used as `service start|stop HOST`. Members exit after 15 minutes, in
+/// case the test is killed.
 const SERVICE: &str = r#"#!/bin/bash
 if [ "$1" = stop ] && [ -e "pid$2" ]; then
   kill -KILL -- "-$(cat "pid$2")"; rm "pid$2"
@@ -22,7 +24,7 @@ fi
 
 pub struct Hooked(pub Lan);
 
-fn each(text: impl Fn(u64) -> String) -> String {
+fn join_hosts(text: impl Fn(u64) -> String) -> String {
     [1, 2, 3].map(text).join(",")
 }
 
@@ -34,11 +36,11 @@ fn network() -> Option<Lan> {
 }
 
 impl Hooked {
-    /// Nodes that accept no faults of their own.
+    /// Starts raft-tui nodes that have their built-in fault injection disabled.
     pub fn native() -> Option<Self> {
         let lan = network()?;
         let commands = [1, 2, 3].map(|host| format!("{PROGRAM} node {}", lan.flags(host)));
-        let endpoints = each(|host| format!("'{}:9001'", address(host)));
+        let endpoints = join_hosts(|host| format!("'{}:9001'", address(host)));
         Some(Self::start(
             lan,
             &commands,
@@ -48,8 +50,9 @@ impl Hooked {
     }
 
     pub fn etcd() -> Option<Self> {
-        let (program, lan) = (etcd::program()?, network()?);
-        let peers = each(|host| format!("cp-{host}=http://{}:2380", address(host)));
+        let program = etcd::program()?;
+        let lan = network()?;
+        let peers = join_hosts(|host| format!("cp-{host}=http://{}:2380", address(host)));
         let commands = [1, 2, 3].map(|host| {
             format!(
                 "{} --name cp-{host} --listen-client-urls {at}:2379 --advertise-client-urls {at}:2379 --listen-peer-urls {at}:2380 \
@@ -58,14 +61,15 @@ impl Hooked {
                 at = format_args!("http://{}", address(host)),
             )
         });
-        let endpoints = each(|host| format!("'etcd://{}'", address(host)));
+        let endpoints = join_hosts(|host| format!("'etcd://{}'", address(host)));
         Some(Self::start(lan, &commands, "cp-", &format!("endpoints = [{endpoints}]\nkey_prefix = '/drills/'")))
     }
 
     fn start(lan: Lan, commands: &[String], name: &str, connection: &str) -> Self {
-        let write = |file: &str, text: &str| fs::write(lan.path(file), text).expect("it is written");
+        let write = |file: &str, text: &str| fs::write(lan.path(file), text).expect("the file should be writable");
         write("service", SERVICE);
-        fs::set_permissions(lan.path("service"), fs::Permissions::from_mode(0o700)).expect("it is ours");
+        fs::set_permissions(lan.path("service"), fs::Permissions::from_mode(0o700))
+            .expect("the permissions should be set");
         let mut context = vec![format!("[contexts.lan]\n{connection}")];
         for (host, command) in (1..).zip(commands) {
             write(&format!("member{host}"), &format!("exec {command}"));
@@ -77,7 +81,7 @@ impl Hooked {
         }
         let script =
             concat!("'ip', 'netns', 'exec', '{space}', '", env!("CARGO_MANIFEST_DIR"), "/examples/raft-fault'");
-        let isolate = format!("'nft-drop', '{}'", each(address));
+        let isolate = format!("'nft-drop', '{}'", join_hosts(address));
         for (kind, fault) in
             [("crash", "'script', './service', '{host}'"), ("cut", "'nft-drop', '{peer.ip}'"), ("isolate", &isolate)]
         {

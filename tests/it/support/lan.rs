@@ -1,6 +1,8 @@
-//! A cluster whose nodes run in network namespaces of their own, joined by a switch, with one more host for the operator.
+//! A cluster in which each node has its own network namespace. A bridge connects the nodes and one
+//! more host for the operator.
 //!
-//! It has what a cluster on several machines has: the real kernel, real addresses, TLS between nodes and tokens for consoles.
+//! Like a cluster on several machines, it uses the kernel's network stack, separate IP addresses,
+//! TLS between nodes, and tokens for consoles.
 
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -13,9 +15,9 @@ use raft_tui::raft::NodeId;
 use serde_json::Value;
 
 use super::authority::Authority;
+use super::capture;
 use super::command::{Owned, Ran, finish};
 use super::nodes::PROGRAM;
-use super::quiet;
 use super::require::{Need, require};
 use super::wait::eventually;
 
@@ -24,10 +26,10 @@ pub const OPERATOR: u64 = 99;
 
 pub const PEER_PORT: u16 = 7001;
 
-/// When certificates expire unless a test says otherwise: in the year 2130.
+/// The default expiry time of certificates, counted from 1970. It falls in the year 2130.
 pub const FAR: Duration = Duration::from_hours(24 * 58_440);
 
-/// Everything that was created is removed when this value is dropped.
+/// A virtual network of hosts. Dropping it removes all its processes, namespaces and files.
 pub struct Lan {
     name: String,
     nodes: Vec<Option<Owned>>,
@@ -47,7 +49,7 @@ fn ip(arguments: &[&str]) -> Result<(), String> {
 }
 
 impl Lan {
-    /// Starts a cluster and waits for its first write. `None` if the test is skipped.
+    /// Starts a cluster and waits until it accepts a write. Returns `None` if the test is skipped.
     pub fn start(nodes: u64) -> Option<Self> {
         let mut lan = Self::without_nodes(nodes)?;
         for host in lan.hosts() {
@@ -57,13 +59,13 @@ impl Lan {
         Some(lan)
     }
 
-    /// The hosts, with tokens and certificates.
+    /// Creates the hosts, tokens and certificates, but starts no nodes.
     pub fn without_nodes(nodes: u64) -> Option<Self> {
-        static MADE: AtomicU32 = AtomicU32::new(0);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         if !require(&[Need::NetworkNamespaces]) {
             return None;
         }
-        let name = format!("rt{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
+        let name = format!("rt{}-{}", std::process::id(), NEXT_ID.fetch_add(1, Ordering::Relaxed));
         let lan = Self { name, nodes: (0..nodes).map(|_| None).collect(), authority: Authority::new(FAR) };
         lan.connect().expect("the namespaces should be created");
         lan.write_tokens("tokens", "5a");
@@ -79,18 +81,19 @@ impl Lan {
         ip(&["-n", &switch, "link", "add", "br0", "type", "bridge"])?;
         ip(&["-n", &switch, "link", "set", "br0", "up"])?;
         for host in self.hosts().chain([OPERATOR]) {
-            let (space, port) = (self.space(host), format!("p{host}"));
-            ip(&["netns", "add", &space])?;
-            ip(&["-n", &switch, "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &space])?;
+            let namespace = self.space(host);
+            let port = format!("p{host}");
+            ip(&["netns", "add", &namespace])?;
+            ip(&["-n", &switch, "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace])?;
             ip(&["-n", &switch, "link", "set", &port, "master", "br0", "up"])?;
-            ip(&["-n", &space, "addr", "add", &format!("{}/24", address(host)), "dev", "eth0"])?;
-            ip(&["-n", &space, "link", "set", "eth0", "up"])?;
-            ip(&["-n", &space, "link", "set", "lo", "up"])?;
+            ip(&["-n", &namespace, "addr", "add", &format!("{}/24", address(host)), "dev", "eth0"])?;
+            ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
+            ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
         }
         Ok(())
     }
 
-    /// The numbers of the nodes, which are also those of their hosts.
+    /// Returns the node ids, which are also the host numbers.
     pub fn hosts(&self) -> std::ops::RangeInclusive<u64> {
         1..=self.nodes.len() as u64
     }
@@ -105,7 +108,7 @@ impl Lan {
 
     /// Sets a host's port on the switch `up` or `down`.
     pub fn set_link(&self, host: u64, state: &str) {
-        ip(&["-n", &self.switch(), "link", "set", &format!("p{host}"), state]).expect("the port exists");
+        ip(&["-n", &self.switch(), "link", "set", &format!("p{host}"), state]).expect("the bridge port should exist");
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -115,7 +118,8 @@ impl Lan {
     /// Writes a token file whose only token repeats `digits`.
     pub fn write_tokens(&self, name: &str, digits: &str) {
         let file = std::fs::OpenOptions::new().create_new(true).write(true).mode(0o600).open(self.path(name));
-        file.and_then(|mut file| writeln!(file, "operator drill {}", digits.repeat(32))).expect("it is a new file");
+        file.and_then(|mut file| writeln!(file, "operator drill {}", digits.repeat(32)))
+            .expect("the file should be writable");
     }
 
     pub fn on(&self, host: u64) -> Command {
@@ -126,17 +130,18 @@ impl Lan {
 
     /// Runs a system tool on a host.
     pub fn run_on(&self, host: u64, arguments: &[&str]) {
-        let ran = finish(self.on(host).args(arguments));
-        assert_eq!(ran.code, 0, "{arguments:?}: {ran:?}");
+        let output = finish(self.on(host).args(arguments));
+        assert_eq!(output.code, 0, "{arguments:?}: {output:?}");
     }
 
-    /// Starts a node, after killing it if it runs. `change` edits its flags, whose paths are relative to [`Self::path`].
+    /// Starts or restarts a node. `change` edits the node's flags, in which paths are relative to
+    /// [`Self::path`].
     pub fn start_node(&mut self, host: u64, change: impl FnOnce(String) -> String) {
         self.kill(host);
         let flags = change(self.flags(host));
         let mut command = self.on(host);
         command.args([PROGRAM, "node"]).args(flags.split_whitespace()).stdin(Stdio::null()).stdout(Stdio::null());
-        self.nodes[host as usize - 1] = Some(Owned(quiet::spawn(&mut command)));
+        self.nodes[host as usize - 1] = Some(Owned(capture::spawn(&mut command)));
     }
 
     pub fn kill(&mut self, host: u64) {
@@ -154,13 +159,13 @@ impl Lan {
     }
 
     pub fn pid(&self, host: u64) -> u32 {
-        self.nodes[host as usize - 1].as_ref().expect("it runs").0.id()
+        self.nodes[host as usize - 1].as_ref().expect("the node should be running").0.id()
     }
 
-    /// A subcommand on the operator's host, or on another one.
+    /// Builds a subcommand that runs on `host` and connects to all nodes.
     pub fn console(&self, host: u64, arguments: &[&str]) -> Command {
         let endpoints: Vec<_> = self.hosts().map(|host| format!("{}:9001", address(host))).collect();
-        let (verb, rest) = arguments.split_first().expect("there is a subcommand");
+        let (verb, rest) = arguments.split_first().expect("the arguments should name a subcommand");
         let mut command = self.on(host);
         command.args([
             PROGRAM,
@@ -192,7 +197,7 @@ impl Lan {
         eventually!(holds(self), "timeout waiting for {what}; the status is {:#}", self.status());
     }
 
-    /// Whether the write was acknowledged.
+    /// Writes a key, and returns whether the write was acknowledged.
     pub fn set(&self, key: &str, value: u64) -> bool {
         self.ask(&["submit", "SET", key, &value.to_string()]).code == 0
     }
@@ -204,8 +209,8 @@ impl Lan {
 
 impl Drop for Lan {
     fn drop(&mut self) {
-        for space in self.hosts().chain([OPERATOR]).map(|host| self.space(host)).chain([self.switch()]) {
-            let _ = ip(&["netns", "del", &space]);
+        for namespace in self.hosts().chain([OPERATOR]).map(|host| self.space(host)).chain([self.switch()]) {
+            let _ = ip(&["netns", "del", &namespace]);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Node processes whose every place is said by the test: other folders, other ports, other peers than they should have.
+//! Node processes whose directories, ports and peer lists a test can set freely, even to wrong
+//! values.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -10,24 +11,25 @@ use serde_json::Value;
 
 use super::wait::{retry, until};
 
-/// Where a node is started, and what it is told.
+/// The command-line settings of one node.
 #[derive(Clone)]
 pub struct Member {
-    /// The cluster's number; none: it is what the first start makes of its name and members.
+    /// The cluster id. If `None`, the first start derives the id from the cluster's name and
+    /// members.
     pub cluster: Option<&'static str>,
     pub id: u64,
     pub dir: PathBuf,
     pub listen: u16,
     pub control: u16,
     pub peers: BTreeMap<u64, u16>,
-    pub more: Vec<String>,
+    pub extra_args: Vec<String>,
 }
 
-/// Three of one cluster, as they should be.
-pub fn three(root: &Path, more: &[&str]) -> BTreeMap<u64, Member> {
-    // All at once, so that no two are the same.
-    let free: Vec<_> = (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-    let ports: Vec<_> = free.iter().map(|free| free.local_addr().expect("an address").port()).collect();
+/// Returns valid settings for a cluster of three nodes.
+pub fn three(root: &Path, extra_args: &[&str]) -> BTreeMap<u64, Member> {
+    // Hold all listeners at the same time, so that the ports are distinct.
+    let free: Vec<_> = (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
+    let ports: Vec<_> = free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
     let peers: BTreeMap<_, _> = (1..=3).zip(ports[..3].iter().copied()).collect();
     let member = |id: u64| Member {
         cluster: Some("0a"),
@@ -36,18 +38,18 @@ pub fn three(root: &Path, more: &[&str]) -> BTreeMap<u64, Member> {
         listen: peers[&id],
         control: ports[2 + id as usize],
         peers: peers.clone(),
-        more: more.iter().map(ToString::to_string).collect(),
+        extra_args: extra_args.iter().map(ToString::to_string).collect(),
     };
     (1..=3).map(|id| (id, member(id))).collect()
 }
 
-/// A port that is free now.
+/// Returns a loopback port that is currently free.
 pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port()
+    TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("the address should be free").port()
 }
 
 impl Member {
-    /// Its command, without what tells a new node from an old one.
+    /// Builds the node's command line, without `--bootstrap`.
     pub fn command(&self) -> Command {
         let peers: Vec<_> = self.peers.iter().map(|(id, port)| format!("{id}=127.0.0.1:{port}")).collect();
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
@@ -58,31 +60,31 @@ impl Member {
             .args(["--control", &format!("127.0.0.1:{}", self.control)])
             .arg("--data-dir")
             .arg(&self.dir)
-            .args(&self.more)
+            .args(&self.extra_args)
             .stdin(Stdio::null())
             .stdout(Stdio::null());
         command
     }
 
-    /// Starts it, as a new node where there is no folder.
+    /// Starts the node, with `--bootstrap` if its data directory does not exist.
     pub fn start(&self) -> Running {
         let mut command = self.command();
         if !self.dir.exists() {
             command.arg("--bootstrap");
         }
         let log = std::fs::OpenOptions::new().create(true).append(true).open(self.dir.with_extension("stderr"));
-        let child = command.stderr(log.expect("a file of our own")).spawn().expect("it starts");
+        let child = command.stderr(log.expect("the file should be created")).spawn().expect("the process should start");
         Running { child }
     }
 
-    /// Runs it to its end: exit code and what it said.
-    pub fn end(&self, more: &[&str]) -> (Option<i32>, String) {
-        let output = self.command().args(more).stderr(Stdio::piped()).output().expect("it starts");
+    /// Runs the node until it exits, and returns its exit code and standard error.
+    pub fn end(&self, extra_args: &[&str]) -> (Option<i32>, String) {
+        let output = self.command().args(extra_args).stderr(Stdio::piped()).output().expect("the command should run");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 
-/// A process of a node; killed when it is dropped.
+/// A node process, which is killed on drop.
 pub struct Running {
     child: Child,
 }
@@ -93,91 +95,93 @@ impl Running {
     }
 
     pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("a process of our own");
+        kill_process(Pid::from_child(&self.child), signal).expect("the signal should be sent");
     }
 
     pub fn has_ended(&mut self) -> bool {
-        self.child.try_wait().expect("a process of our own").is_some()
+        self.child.try_wait().expect("the process status should be available").is_some()
     }
 
-    /// How it ended, if it did.
+    /// Returns the exit code, or `None` if the process is still running.
     pub fn exit_code(&mut self) -> Option<i32> {
-        self.child.try_wait().expect("a process of our own").map(|status| status.code().unwrap_or(-1))
+        self.child.try_wait().expect("the process status should be available").map(|status| status.code().unwrap_or(-1))
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn terminate(mut self) {
         self.signal(Signal::TERM);
-        until("it ends", || self.has_ended().then_some(()));
+        until("the node to exit", || self.has_ended().then_some(()));
     }
 
-    /// What it has in memory, in KiB.
+    /// Returns the resident memory of the process, in KiB.
     #[cfg(target_os = "linux")]
     pub fn resident_kib(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("Linux tells");
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it runs");
-        line.split_whitespace().next().expect("a number").parse().expect("a number")
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("/proc should be readable");
+        let line =
+            status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("/proc should report the memory size");
+        line.split_whitespace().next().expect("the text should not be empty").parse().expect("the number should parse")
     }
 
-    /// Open files and connections.
+    /// Returns the number of open file descriptors, including sockets.
     #[cfg(target_os = "linux")]
     pub fn open_files(&self) -> usize {
-        std::fs::read_dir(format!("/proc/{}/fd", self.pid())).expect("Linux tells").count()
+        std::fs::read_dir(format!("/proc/{}/fd", self.pid())).expect("/proc should be readable").count()
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // One that has ended by itself needs no killing.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
 /// Runs a subcommand against these control ports.
-pub fn ask(verb: &str, controls: &[u16], more: &[&str]) -> Output {
+pub fn ask(verb: &str, controls: &[u16], extra_args: &[&str]) -> Output {
     let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
-    command.args([verb, "--endpoints", &endpoints.join(",")]).args(more).stdin(Stdio::null());
-    command.output().expect("it starts")
+    command.args([verb, "--endpoints", &endpoints.join(",")]).args(extra_args).stdin(Stdio::null());
+    command.output().expect("the command should run")
 }
 
-/// What `status -o json` says.
+/// Returns the output of `status -o json`, or null if it is not JSON.
 pub fn status(controls: &[u16]) -> Value {
     serde_json::from_slice(&ask("status", controls, &["-o", "json"]).stdout).unwrap_or_default()
 }
 
-/// What a node says of itself.
+/// Returns the entry for node `id` in a status document.
 pub fn node(status: &Value, id: u64) -> &Value {
     let nodes = status["nodes"].as_array().map(Vec::as_slice).unwrap_or_default();
     nodes.iter().find(|node| node["id"] == format!("n{id}")).unwrap_or(&Value::Null)
 }
 
-/// Waits until `by` raises an alarm with these words, and gives it.
-pub fn alarm(controls: &[u16], by: u64, words: &str) -> String {
-    let mut heard = Value::Null;
+/// Waits until node `reporter` raises an alarm that contains `pattern`, and returns the alarm's
+/// text.
+pub fn alarm(controls: &[u16], reporter: u64, pattern: &str) -> String {
+    let mut last_alarms = Value::Null;
     retry(|| {
-        heard = match status(controls) {
-            Value::Null => heard.take(),
+        last_alarms = match status(controls) {
+            Value::Null => last_alarms.take(),
             status => status["cluster"]["alarms"].clone(),
         };
-        let alarms = heard.as_array().map(Vec::as_slice).unwrap_or_default();
-        let found = alarms.iter().filter(|alarm| alarm["node"] == format!("n{by}"));
-        if let Some(text) = found.filter_map(|alarm| alarm["text"].as_str()).find(|text| text.contains(words)) {
+        let alarms = last_alarms.as_array().map(Vec::as_slice).unwrap_or_default();
+        let found = alarms.iter().filter(|alarm| alarm["node"] == format!("n{reporter}"));
+        if let Some(text) = found.filter_map(|alarm| alarm["text"].as_str()).find(|text| text.contains(pattern)) {
             return Ok(text.to_owned());
         }
-        Err(format!("n{by} does not say `{words}`, but {heard}"))
+        Err(format!("n{reporter} has no alarm with `{pattern}`: {last_alarms}"))
     })
 }
 
-/// Writes, and waits until it is acknowledged.
+/// Repeats a write until it is acknowledged.
 pub fn write(controls: &[u16], key: &str, value: &str) {
     until("a write is acknowledged", || {
         ask("submit", controls, &[&format!("SET {key} {value}")]).status.success().then_some(())
     });
 }
 
-/// Reads, and waits for an answer.
+/// Repeats a read until it succeeds, and returns the value.
 pub fn read(controls: &[u16], key: &str) -> String {
     until("a read is answered", || {
         let output = ask("read", controls, &[key]);
@@ -185,15 +189,16 @@ pub fn read(controls: &[u16], key: &str) -> String {
     })
 }
 
-/// Copies a folder with all that is in it.
+/// Copies a directory recursively.
 pub fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("a folder of our own");
-    for entry in std::fs::read_dir(from).expect("a folder").flatten() {
-        let (path, place) = (entry.path(), to.join(entry.file_name()));
+    std::fs::create_dir_all(to).expect("the directory should be created");
+    for entry in std::fs::read_dir(from).expect("the directory should be readable").flatten() {
+        let path = entry.path();
+        let target = to.join(entry.file_name());
         if path.is_dir() {
-            copy(&path, &place);
+            copy(&path, &target);
         } else {
-            std::fs::copy(&path, &place).expect("a file of our own");
+            std::fs::copy(&path, &target).expect("the file should be copied");
         }
     }
 }

@@ -1,9 +1,10 @@
-//! What tests share.
+//! Helpers that several tests share.
 
-pub mod allowed;
+pub mod allow_list;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod authority;
 pub mod board;
+pub mod capture;
 pub mod command;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod consoles;
@@ -29,7 +30,6 @@ pub mod past;
 pub mod probes;
 pub mod processes;
 pub mod program;
-pub mod quiet;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
@@ -49,8 +49,8 @@ pub use raft_tui::util::sweep;
 #[cfg(target_os = "linux")]
 pub mod syncs;
 pub mod terminal;
+pub mod three_nodes;
 pub mod trace_checker;
-pub mod trio;
 pub mod turmoil_net;
 pub mod unplugged;
 pub mod views;

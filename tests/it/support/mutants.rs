@@ -1,4 +1,5 @@
-//! The mutants that tests detect because the simulator cannot, such as bugs below its simulated disk.
+//! The mutants that tests detect because the simulator cannot, such as bugs below its simulated
+//! disk.
 
 #[cfg(feature = "mutants")]
 pub use raft_tui::util::mutants::VARIANT;
@@ -17,9 +18,9 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     ("execute_request_twice", "server::tests::control_port::request_resent_with_same_id_in_same_session_executes_once"),
     // A fault outlives the console that injected it.
     ("fault_outlives_console", "server::tests::leases::fault_lease_expires_when_its_session_goes_silent"),
-    // One key is enough to inject faults.
+    // Faults are allowed even if only the cluster or only the node has opted in.
     ("one_key_allows_faults", "server::tests::policy::faults_require_opt_in_by_both_cluster_and_node"),
-    // A voter that was restarted forgets what it promised its leader.
+    // A restarted voter forgets the lease that it granted to the leader.
     ("restart_forgets_lease", "raft::tests::leases::restarted_node_refuses_votes_until_leader_lease_expires"),
     // A lease has no margin for clock drift.
     ("lease_without_drift_margin", "raft::tests::leases::leader_serves_reads_until_lease_expires"),
@@ -27,25 +28,25 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     ("lease_survives_transfer", "raft::tests::leases::leadership_transfer_voids_lease"),
     // A resumed node campaigns before it can receive its leader's heartbeat.
     ("campaign_on_resume", "raft::tests::leases::follower_does_not_campaign_right_after_process_suspension"),
-    // A fence is changed again before its second slot has the last change.
+    // The vote file is changed again before the previous change has reached its second slot.
     ("overwrite_unsynced_fence", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
-    // A vote is sent before a slot of the fence is synced.
+    // A vote is sent before the vote file is synced.
     ("vote_before_fence_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
-    // The mark is raised before the log is on the disk.
+    // The log's high-water mark is raised before the entries are synced.
     ("raise_mark_before_sync", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
-    // The log becomes shorter before the mark is lowered.
+    // The log is truncated before its high-water mark is lowered.
     ("truncate_before_lowering_mark", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
     // A write is acknowledged before it is done.
     ("ack_before_write", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
-    // A vote is not written to the fence.
+    // A vote is not written to the vote file.
     ("vote_skips_fence", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
-    // A mark from before the machine's restart counts as exact.
+    // The log's high-water mark is treated as exact even after the machine has rebooted.
     ("trust_mark_after_reboot", "storage::tests::simulator::acknowledged_writes_survive_any_crash"),
-    // A damaged fence or mark page is read as intact.
+    // A damaged page of the `fence` or `mark` file is read as intact.
     ("accept_damaged_page", "storage::tests::crash_points::term_and_vote_file_tolerates_one_corrupt_slot"),
     ("accept_damaged_page", "storage::tests::fence::vote_file_survives_crashes_and_one_corrupt_slot"),
     ("accept_damaged_page", "storage::tests::fence::vote_file_with_both_slots_corrupt_is_reported_as_lost_vote"),
-    // A log that ends before its mark is accepted as complete.
+    // A log that ends before its high-water mark is accepted as complete.
     ("ignore_mark", "storage::tests::torture::bit_flips_in_store_never_cause_silent_data_loss"),
     // A directory is not synced after a file is renamed.
     ("skip_dir_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
@@ -55,21 +56,21 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
 /// Mutants, each with an integration test that must fail under it.
 pub const DETECTED_BY_INTEGRATION_TESTS: &[(&str, &str)] = &[
     // A crash is reported as active, but is not injected.
-    ("skip_crash", "processes::injectors::crashes_are_proved"),
+    ("skip_crash", "processes::injectors::drill_verifies_crash"),
     // A pause is reported as active, but is not injected.
-    ("skip_pause", "processes::injectors::pauses_are_proved"),
+    ("skip_pause", "processes::injectors::drill_verifies_pause"),
     // A link fault is reported as active, but is not injected.
-    ("skip_link_fault", "processes::injectors::links_are_proved"),
+    ("skip_link_fault", "processes::injectors::drill_verifies_link_fault"),
     // A slow, stalled or full disk is reported as active, but is not injected.
-    ("skip_disk_fault", "processes::injectors::disks_are_proved"),
+    ("skip_disk_fault", "processes::injectors::drill_verifies_disk_fault"),
     // A write failure is reported as active, but is not injected.
-    ("skip_write_failure", "processes::injectors::failed_writes_are_proved"),
+    ("skip_write_failure", "processes::injectors::drill_verifies_write_failure"),
     // A clock fault is reported as active, but is not injected.
-    ("skip_clock_fault", "processes::injectors::clocks_are_proved"),
+    ("skip_clock_fault", "processes::injectors::drill_verifies_clock_skew"),
     // A flipped byte is reported as active, but is not injected.
-    ("skip_byte_flip", "processes::injectors::flipped_bytes_are_proved"),
+    ("skip_byte_flip", "processes::injectors::drill_verifies_flipped_byte"),
     // An overload is reported as active, but is not injected.
-    ("skip_overload", "processes::injectors::overloads_are_proved"),
+    ("skip_overload", "processes::injectors::drill_verifies_overload"),
     // Text from a node reaches the terminal unsanitized.
     (
         "unsanitized_text",

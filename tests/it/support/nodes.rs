@@ -1,4 +1,4 @@
-//! Real `raft-tui node` processes on loopback, held by a test: killed, stopped, started again, by their ids.
+//! A cluster of `raft-tui node` processes on loopback, which a test can kill, pause and restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{TcpListener, TcpStream};
@@ -10,41 +10,43 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::program::Program;
 use super::wait::{eventually, retry};
 
-/// The program.
+/// The path of the binary under test.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raft-tui");
 
 /// Exit code of a node that was removed from its cluster.
 pub const REMOVED: i32 = 76;
 
-/// Nodes of one cluster, each a process; killed when this is dropped.
+/// A cluster of node processes, which are killed on drop.
 pub struct Nodes {
-    folder: tempfile::TempDir,
-    /// Those that the cluster started with have ids up to this one.
-    first: u64,
-    /// Of all nodes that there ever were: for peers and for consoles.
+    root: tempfile::TempDir,
+    /// The size of the initial cluster. Nodes with higher ids joined later.
+    initial_size: u64,
+    /// The peer port and control port of each node, including removed nodes.
     ports: BTreeMap<u64, (u16, u16)>,
     children: BTreeMap<u64, Child>,
     removed: BTreeSet<u64>,
     extra: Vec<String>,
-    /// The binary of the nodes that are started from now on.
+    /// The binary that is used to start nodes.
     program: PathBuf,
-    /// Each runs under strace, which writes `n1.calls` and so on.
+    /// Whether nodes run under strace, which writes to `n1.calls`, `n2.calls` and so on.
     is_traced: bool,
 }
 
-/// Loopback ports that are free now.
+/// Returns `count` distinct loopback ports that are currently free.
 pub fn free_ports(count: usize) -> Vec<u16> {
-    let taken: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    taken.iter().map(|listener| listener.local_addr().expect("it is bound").port()).collect()
+    let taken: Vec<_> =
+        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
+    taken.iter().map(|listener| listener.local_addr().expect("the socket should be bound").port()).collect()
 }
 
 impl Nodes {
-    /// Bootstraps so many, with faults allowed by both keys, and these arguments besides; `{id}` in one is the node's.
+    /// Starts `count` nodes with fault injection enabled. Each node also gets the arguments in
+    /// `extra`, with `{id}` replaced by its id.
     pub fn start(count: u64, extra: &[&str]) -> Self {
         Self::start_with(count, extra, false)
     }
 
-    /// The same, under strace if that is wanted.
+    /// Like [`Self::start`], but runs the nodes under strace if `is_traced` is set.
     pub fn start_with(count: u64, extra: &[&str], is_traced: bool) -> Self {
         let mut nodes = Self::prepare(count, extra);
         nodes.is_traced = is_traced;
@@ -52,12 +54,12 @@ impl Nodes {
         nodes
     }
 
-    /// A cluster whose nodes do not run yet.
+    /// Prepares a cluster without starting its nodes.
     pub fn prepare(count: u64, extra: &[&str]) -> Self {
         let ports = free_ports(2 * count as usize);
         let nodes = Self {
-            folder: tempfile::tempdir().expect("a folder"),
-            first: count,
+            root: tempfile::tempdir().expect("the temp dir should be created"),
+            initial_size: count,
             ports: (1..=count).zip(ports.chunks(2).map(|pair| (pair[0], pair[1]))).collect(),
             children: BTreeMap::new(),
             removed: BTreeSet::new(),
@@ -74,77 +76,76 @@ impl Nodes {
         program.clone_into(&mut self.program);
     }
 
-    /// Starts all nodes, none of which may run.
+    /// Starts all nodes. Panics if a node is already running.
     pub fn start_all(&mut self) {
         for id in self.ids() {
             self.restart(id);
         }
-        // Programs that find nobody there do not wait for long.
+        // Wait for a listener, because subcommands give up quickly if they cannot connect.
         eventually!(TcpStream::connect(self.control(1)).is_ok(), "n1 does not listen: {}", self.said(1));
     }
 
-    /// A file in the cluster's folder.
+    /// Returns the path of a file in the cluster's temporary directory.
     pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.root.path().join(name)
     }
 
-    /// The nodes that were not removed.
+    /// Returns the ids of all nodes that have not been removed.
     pub fn ids(&self) -> Vec<u64> {
         self.ports.keys().copied().filter(|id| !self.removed.contains(id)).collect()
     }
 
-    /// Where consoles find the nodes, as `--endpoints` takes it.
+    /// Returns the control addresses of all nodes, in the format of `--endpoints`.
     pub fn endpoints(&self) -> String {
         self.ids().into_iter().map(|id| self.control(id)).collect::<Vec<_>>().join(",")
     }
 
-    /// Where peers reach a node.
     pub fn peer_address(&self, id: u64) -> String {
         format!("127.0.0.1:{}", self.ports[&id].0)
     }
 
-    /// What a node has logged; empty before it does.
+    /// Returns the contents of a node's log file, or an empty string if there is none yet.
     pub fn log(&self, id: u64) -> String {
         std::fs::read_to_string(self.path(&format!("n{id}/raft-tui.log"))).unwrap_or_default()
     }
 
-    /// Ends a node that was removed and cannot know it.
+    /// Kills a removed node that could not be notified of its removal.
     pub fn discard(&mut self, id: u64) {
         self.kill(id);
         self.removed.insert(id);
     }
 
-    /// Starts a new node, which has to be added; gives its id.
+    /// Starts a new node with `--join`, and returns its id. The caller must add it as a member.
     pub fn join(&mut self) -> u64 {
-        let id = self.ports.keys().last().expect("there are nodes") + 1;
+        let id = self.ports.keys().last().expect("the cluster should have nodes") + 1;
         let ports = free_ports(2);
         self.ports.insert(id, (ports[0], ports[1]));
         self.restart(id);
         id
     }
 
-    /// Gives a node that does not run another address.
+    /// Assigns a new peer address to a stopped node.
     pub fn relocate(&mut self, id: u64) {
         let listen = free_ports(1)[0];
         self.ports.entry(id).and_modify(|ports| ports.0 = listen);
     }
 
-    /// Where consoles find one of them.
+    /// Returns the control address of a node.
     pub fn control(&self, id: u64) -> String {
         format!("127.0.0.1:{}", self.ports[&id].1)
     }
 
-    /// Starts a node that does not run.
+    /// Starts a node, which must not be running.
     pub fn restart(&mut self, id: u64) {
         let dir = self.path(&format!("n{id}"));
         let mut command = Command::new(if self.is_traced { Path::new("strace") } else { &self.program });
         if self.is_traced {
-            // With -D the node itself is the child.
+            // With `-D`, the child process is the node rather than strace.
             command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(&self.program);
         }
         command.args(["node", "--id", &id.to_string(), "--cluster", "proof", "--chaos", "--enable-chaos"]);
-        if id <= self.first {
-            let peers: Vec<_> = (1..=self.first).map(|id| format!("{id}={}", self.peer_address(id))).collect();
+        if id <= self.initial_size {
+            let peers: Vec<_> = (1..=self.initial_size).map(|id| format!("{id}={}", self.peer_address(id))).collect();
             command.args(["--peers", &peers.join(",")]);
             command.args((!dir.exists()).then_some("--bootstrap"));
         } else {
@@ -162,71 +163,72 @@ impl Nodes {
             .args(self.extra.iter().map(|argument| argument.replace("{id}", &id.to_string())))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
-            .stderr(log.expect("a file of our own"))
+            .stderr(log.expect("the file should be created"))
             .spawn()
-            .expect("the program starts");
-        let former = self.children.insert(id, child);
-        assert!(former.is_none(), "n{id} ran already");
+            .expect("the process should start");
+        let previous = self.children.insert(id, child);
+        assert!(previous.is_none(), "n{id} was already running");
     }
 
     fn child(&self, id: u64) -> &Child {
-        self.children.get(&id).unwrap_or_else(|| panic!("n{id} does not run"))
+        self.children.get(&id).unwrap_or_else(|| panic!("n{id} is not running"))
     }
 
-    /// The process of a node that runs.
+    /// Returns the process id of a running node.
     pub fn pid(&self, id: u64) -> u32 {
         self.child(id).id()
     }
 
-    /// Sends a signal to a node that runs.
+    /// Sends a signal to a running node.
     pub fn signal(&self, id: u64, signal: Signal) {
-        let pid = i32::try_from(self.pid(id)).ok().and_then(Pid::from_raw).expect("a process id");
-        kill_process(pid, signal).expect("a process of our own");
+        let pid = i32::try_from(self.pid(id)).ok().and_then(Pid::from_raw).expect("the pid should be valid");
+        kill_process(pid, signal).expect("the signal should be sent");
     }
 
-    /// SIGKILL, and waits for its end.
+    /// Sends SIGKILL to a node and waits for it to exit.
     pub fn kill(&mut self, id: u64) {
-        let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} does not run"));
-        child.kill().expect("a process of our own");
-        child.wait().expect("a process of our own");
+        let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} is not running"));
+        child.kill().expect("the signal should be sent");
+        child.wait().expect("the process should exit");
     }
 
-    /// SIGSTOP.
+    /// Suspends a node with SIGSTOP.
     pub fn pause(&self, id: u64) {
         self.signal(id, Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Resumes a node with SIGCONT.
     pub fn unpause(&self, id: u64) {
         self.signal(id, Signal::CONT);
     }
 
-    /// Waits for a node to end by itself; gives its exit code.
+    /// Waits for a node to exit, and returns its exit code.
     pub fn wait_end(&mut self, id: u64) -> Option<i32> {
-        let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} does not run"));
+        let mut child = self.children.remove(&id).unwrap_or_else(|| panic!("n{id} is not running"));
         retry(|| {
-            if let Some(status) = child.try_wait().expect("a process of our own") {
+            if let Some(status) = child.try_wait().expect("the process status should be available") {
                 return Ok(status.code());
             }
-            Err(format!("n{id} does not end; it says {}", self.said(id)))
+            Err(format!("n{id} is still running: {}", self.said(id)))
         })
     }
 
-    /// SIGTERM, and waits for its end.
+    /// Sends SIGTERM to a node and waits for it to exit.
     pub fn terminate(&mut self, id: u64) -> ExitStatus {
         self.signal(id, Signal::TERM);
-        let mut child = self.children.remove(&id).expect("it was signalled");
+        let mut child = self.children.remove(&id).expect("the node should be running");
         retry(|| {
-            if let Some(status) = child.try_wait().expect("a process of our own") {
+            if let Some(status) = child.try_wait().expect("the process status should be available") {
                 return Ok(status);
             }
-            Err(format!("n{id} does not end on SIGTERM; it says {}", self.said(id)))
+            Err(format!("n{id} is still running after SIGTERM: {}", self.said(id)))
         })
     }
 
-    /// The nodes that have ended because they were removed. Whatever else ends without being asked fails the test.
+    /// Reaps the nodes that exited after their removal from the cluster, and returns their ids.
+    /// Panics if a node exited for any other reason.
     pub fn take_removed(&mut self) -> Vec<u64> {
-        let ended = |child: &mut Child| child.try_wait().expect("a process of our own");
+        let ended = |child: &mut Child| child.try_wait().expect("the process status should be available");
         let ended: Vec<_> =
             self.children.iter_mut().filter_map(|(id, child)| Some((*id, ended(child)?.code()))).collect();
         for (id, code) in &ended {
@@ -237,14 +239,14 @@ impl Nodes {
         ended.into_iter().map(|(id, _)| id).collect()
     }
 
-    /// The end of what a node wrote to standard error.
+    /// Returns the last five lines of a node's standard error.
     pub fn said(&self, id: u64) -> String {
         let text = std::fs::read_to_string(self.path(&format!("n{id}.stderr"))).unwrap_or_default();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(5)..].join(" | ")
     }
 
-    /// A subcommand that talks to the cluster.
+    /// Builds a subcommand that connects to the cluster.
     pub fn command(&self, verb: &str) -> Command {
         let mut command = Command::new(PROGRAM);
         command.arg(verb);
@@ -255,7 +257,7 @@ impl Nodes {
         command
     }
 
-    /// A console without a screen, armed for faults.
+    /// Attaches a JSON console that is allowed to inject faults.
     pub fn console(&self) -> Program {
         let mut command = self.command("attach");
         command.arg("--json").arg(self.endpoints());
@@ -269,17 +271,17 @@ impl Nodes {
 impl Drop for Nodes {
     fn drop(&mut self) {
         for child in self.children.values_mut() {
-            // One that has ended by itself needs no killing.
+            // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// A file that only its owner may read.
+/// Creates a file that only its owner can read.
 pub fn write_secret(path: &Path, text: &str) {
     use std::io::Write as _;
     use std::os::unix::fs::OpenOptionsExt as _;
     let file = std::fs::OpenOptions::new().create_new(true).write(true).mode(0o600).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).expect("a file of our own");
+    file.and_then(|mut file| file.write_all(text.as_bytes())).expect("the file should be writable");
 }

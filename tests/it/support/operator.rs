@@ -1,4 +1,4 @@
-//! Somebody who changes the members of a cluster at random, while a test does other things to it.
+//! Makes random membership changes while a test injects faults into the cluster.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,15 +10,15 @@ use super::nodes::Nodes;
 use super::program::Program;
 use super::wait::retry;
 
-/// A cluster has so many voters at least, and at most.
-const VOTERS: (usize, usize) = (3, 5);
-/// Voters and learners together.
+/// The minimum and maximum number of voters.
+const VOTER_LIMITS: (usize, usize) = (3, 5);
+/// The maximum number of members, counting voters and learners.
 const MEMBERS_MAX: usize = 6;
 
-/// How long a removed node may take to learn of it.
-const TOLD_WITHIN: Duration = Duration::from_secs(20);
+/// The time that a removed node gets to notice its removal and exit.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Who is in a cluster, as `status` says it.
+/// The membership of a cluster, as reported by `status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     pub voters: Vec<u64>,
@@ -42,44 +42,46 @@ impl Members {
     }
 }
 
-/// What was done, by kind.
+/// Counts membership changes by kind.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Changed {
-    /// New nodes that were added, alone or in the place of others.
+    /// The number of nodes that were added, including replacements.
     pub added: u64,
     pub replaced: u64,
     pub removed: u64,
-    /// Voters that became learners, and learners that became voters.
-    pub turned: u64,
+    /// The number of promotions and demotions.
+    pub role_changes: u64,
     pub moved: u64,
     pub transferred: u64,
-    /// Refused, or given up because too much was broken.
+    /// The number of changes that were refused, or that failed because of faults.
     pub refused: u64,
-    /// Removed while they were down or cut off, and then no member was left that they knew.
+    /// The number of nodes that never noticed their removal. This happens if a node is unreachable
+    /// until all members that it knows have left.
     pub unaware: u64,
 }
 
 impl Changed {
-    /// All that was asked for and done.
+    /// Returns the number of changes that succeeded.
     pub const fn done(&self) -> u64 {
-        self.added + self.removed + self.turned + self.moved + self.transferred
+        self.added + self.removed + self.role_changes + self.moved + self.transferred
     }
 }
 
-/// One who asks for one change after the other.
+/// Requests random membership changes, one at a time.
 pub struct Operator {
     console: Program,
-    under_way: Option<String>,
-    /// Nodes that moved before an entry says so, each with the line that has to be asked again until it is done.
-    unannounced: BTreeMap<u64, String>,
-    /// A new node that runs and is no member yet.
+    pending: Option<String>,
+    /// The nodes whose new address is not in the log yet, each with the `member move` command to
+    /// retry.
+    pending_moves: BTreeMap<u64, String>,
+    /// A new node that is running, but is not a member yet.
     spare: Option<u64>,
-    /// Nodes that were removed and still run, since when.
+    /// The removed nodes that are still running, each with the time at which the removal was seen.
     leaving: BTreeMap<u64, Instant>,
     pub changed: Changed,
 }
 
-fn one_of(rng: &mut Rng, nodes: &[u64]) -> u64 {
+fn pick(rng: &mut Rng, nodes: &[u64]) -> u64 {
     nodes[rng.below(nodes.len() as u64) as usize]
 }
 
@@ -87,41 +89,42 @@ impl Operator {
     pub fn new(nodes: &Nodes) -> Self {
         Self {
             console: nodes.console(),
-            under_way: None,
-            unannounced: BTreeMap::new(),
+            pending: None,
+            pending_moves: BTreeMap::new(),
             spare: None,
             leaving: BTreeMap::new(),
             changed: Changed::default(),
         }
     }
 
-    /// Takes the answer to the last change, if there is one, and begins the next.
+    /// Requests the next membership change, unless the previous one is still pending.
     pub fn go_on(&mut self, nodes: &mut Nodes, rng: &mut Rng) {
-        if let Some(asked) = &self.under_way {
+        if let Some(request) = &self.pending {
             let Some(answer) = self.console.answered() else { return };
-            self.changed.count(asked, &answer);
-            self.unannounced.retain(|_, line| line != asked || answer["ok"] != true);
-            self.under_way = None;
+            self.changed.count(request, &answer);
+            self.pending_moves.retain(|_, line| line != request || answer["ok"] != true);
+            self.pending = None;
         }
         let members = Members::of(&mut self.console);
         if members.voters.is_empty() || members.is_joint {
             return;
         }
         self.spare.take_if(|spare| members.has(*spare));
-        self.see_off(nodes, &members);
-        self.unannounced.retain(|id, _| members.has(*id));
-        let again = self.unannounced.values().next().cloned();
-        let line = again.unwrap_or_else(|| self.choose(nodes, rng, &members));
-        assert!(self.console.write(&line), "it reads");
-        self.under_way = Some(line);
+        self.reap_removed(nodes, &members);
+        self.pending_moves.retain(|id, _| members.has(*id));
+        let pending_move = self.pending_moves.values().next().cloned();
+        let line = pending_move.unwrap_or_else(|| self.choose(nodes, rng, &members));
+        assert!(self.console.write(&line), "the console should accept input");
+        self.pending = Some(line);
     }
 
-    /// Whoever was removed ends by itself, unless nobody can tell it.
-    fn see_off(&mut self, nodes: &mut Nodes, members: &Members) {
+    /// Reaps removed nodes that have exited, and kills those that did not notice their removal in
+    /// time.
+    fn reap_removed(&mut self, nodes: &mut Nodes, members: &Members) {
         nodes.take_removed();
         let left = nodes.ids().into_iter().filter(|id| !members.has(*id) && self.spare != Some(*id));
         self.leaving = left.map(|id| (id, self.leaving.get(&id).copied().unwrap_or_else(Instant::now))).collect();
-        for (id, _) in self.leaving.extract_if(.., |_, since| since.elapsed() > TOLD_WITHIN) {
+        for (id, _) in self.leaving.extract_if(.., |_, since| since.elapsed() > REMOVAL_TIMEOUT) {
             nodes.discard(id);
             self.changed.unaware += 1;
         }
@@ -129,79 +132,82 @@ impl Operator {
 
     fn choose(&mut self, nodes: &mut Nodes, rng: &mut Rng, members: &Members) -> String {
         let Members { voters, learners, .. } = members;
-        let (voter, is_spared) = (one_of(rng, voters), voters.len() > VOTERS.0);
+        let voter = pick(rng, voters);
+        let can_lose_voter = voters.len() > VOTER_LIMITS.0;
         match rng.below(10) {
             0..4 => {
-                let (new, address) = self.newcomer(nodes);
+                let (new, address) = self.spare_node(nodes);
                 format!("member replace n{voter} n{new} {address}")
             }
             4 | 5 if voters.len() + learners.len() < MEMBERS_MAX => {
-                let (new, address) = self.newcomer(nodes);
-                let learner = if voters.len() < VOTERS.1 { "" } else { " learner" };
+                let (new, address) = self.spare_node(nodes);
+                let learner = if voters.len() < VOTER_LIMITS.1 { "" } else { " learner" };
                 format!("member add n{new} {address}{learner}")
             }
-            6 if !learners.is_empty() => format!("member remove n{}", one_of(rng, learners)),
-            6 if is_spared => format!("member remove n{voter}"),
-            7 if !learners.is_empty() && voters.len() < VOTERS.1 => {
-                format!("member promote n{}", one_of(rng, learners))
+            6 if !learners.is_empty() => format!("member remove n{}", pick(rng, learners)),
+            6 if can_lose_voter => format!("member remove n{voter}"),
+            7 if !learners.is_empty() && voters.len() < VOTER_LIMITS.1 => {
+                format!("member promote n{}", pick(rng, learners))
             }
-            7 if is_spared => format!("member demote n{voter}"),
+            7 if can_lose_voter => format!("member demote n{voter}"),
             8 => {
                 nodes.kill(voter);
                 nodes.relocate(voter);
                 nodes.restart(voter);
                 let line = format!("member move n{voter} {}", nodes.peer_address(voter));
-                self.unannounced.insert(voter, line.clone());
+                self.pending_moves.insert(voter, line.clone());
                 line
             }
             _ => format!("transfer n{voter}"),
         }
     }
 
-    /// A node that runs and is no member yet, and its address.
-    fn newcomer(&mut self, nodes: &mut Nodes) -> (u64, String) {
+    /// Returns the id and peer address of a node that is not a member yet, starting one if needed.
+    fn spare_node(&mut self, nodes: &mut Nodes) -> (u64, String) {
         let id = *self.spare.get_or_insert_with(|| nodes.join());
         (id, nodes.peer_address(id))
     }
 
-    /// Ends the last change, and waits until whoever was removed has ended. Gives the members.
+    /// Finishes the pending change and waits for removed nodes to exit. Returns the final
+    /// membership.
     pub fn end(mut self, nodes: &mut Nodes) -> (Members, Changed) {
-        if let Some(asked) = self.under_way.take() {
-            let answer = self.console.answer().expect("it is answered");
-            self.changed.count(&asked, &answer);
-            self.unannounced.retain(|_, line| *line != asked || answer["ok"] != true);
+        if let Some(request) = self.pending.take() {
+            let answer = self.console.answer().expect("the program should answer");
+            self.changed.count(&request, &answer);
+            self.pending_moves.retain(|_, line| *line != request || answer["ok"] != true);
         }
         retry(|| {
             let members = Members::of(&mut self.console);
             self.spare.take_if(|spare| members.has(*spare));
-            self.see_off(nodes, &members);
-            self.unannounced.retain(|id, _| members.has(*id));
+            self.reap_removed(nodes, &members);
+            self.pending_moves.retain(|id, _| members.has(*id));
             let console = &mut self.console;
-            self.unannounced.retain(|_, line| console.ask(line)["ok"] != true);
-            if self.leaving.is_empty() && self.unannounced.is_empty() && !members.is_joint {
+            self.pending_moves.retain(|_, line| console.ask(line)["ok"] != true);
+            if self.leaving.is_empty() && self.pending_moves.is_empty() && !members.is_joint {
                 return Ok((members, self.changed));
             }
-            Err(format!("{:?} do not end: {members:?}", self.leaving))
+            Err(format!("{:?} are still running: {members:?}", self.leaving))
         })
     }
 }
 
 impl Changed {
-    fn count(&mut self, asked: &str, answer: &Value) {
+    fn count(&mut self, request: &str, answer: &Value) {
         if answer["ok"] != true {
             self.refused += 1;
             return;
         }
-        let mut words = asked.split(' ');
+        let mut words = request.split(' ');
         let count = match (words.next(), words.next()) {
             (Some("member"), Some("add")) => &mut self.added,
             (Some("member"), Some("replace")) => {
-                (self.added, self.replaced) = (self.added + 1, self.replaced + 1);
+                self.added = self.added + 1;
+                self.replaced = self.replaced + 1;
                 &mut self.removed
             }
             (Some("member"), Some("remove")) => &mut self.removed,
             (Some("member"), Some("move")) => &mut self.moved,
-            (Some("member"), _) => &mut self.turned,
+            (Some("member"), _) => &mut self.role_changes,
             _ => &mut self.transferred,
         };
         *count += 1;

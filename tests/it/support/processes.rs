@@ -1,13 +1,13 @@
-//! Nodes as processes with places of their own, to be attached to.
+//! Node processes with fixed addresses, for tests that attach a console.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use super::quiet;
+use super::capture;
 use super::wait::{eventually, until};
 
-/// A cluster whose nodes listen at fixed places; its processes are killed when it is dropped.
+/// A cluster whose nodes keep their ports across restarts. The processes are killed on drop.
 pub struct Nodes {
     root: tempfile::TempDir,
     peers: Vec<u16>,
@@ -17,14 +17,17 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// So many, started and ready. With `chaos` faults are allowed, and everybody needs a token.
+    /// Starts `count` nodes and waits until they are ready. With `chaos`, the nodes allow fault
+    /// injection and require a token.
     pub fn start(count: usize, chaos: bool) -> Self {
-        // All at once, so that no two are the same.
-        let free: Vec<_> = (0..count * 2).map(|_| TcpListener::bind("127.0.0.1:0").expect("a port")).collect();
-        let mut peers: Vec<_> = free.iter().map(|free| free.local_addr().expect("an address").port()).collect();
+        // Hold all listeners at the same time, so that the ports are distinct.
+        let free: Vec<_> =
+            (0..count * 2).map(|_| TcpListener::bind("127.0.0.1:0").expect("the address should be free")).collect();
+        let mut peers: Vec<_> =
+            free.iter().map(|free| free.local_addr().expect("the socket should be bound").port()).collect();
         let control = peers.split_off(count);
         drop(free);
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("the temp dir should be created");
         let mut nodes = Self { root, peers, control, children: (0..count).map(|_| None).collect(), chaos };
         if chaos {
             let tokens = [("viewer", "vera", "11"), ("operator", "otto", "22"), ("chaos", "carl", "33")];
@@ -50,7 +53,7 @@ impl Nodes {
         use std::os::unix::fs::OpenOptionsExt as _;
         let mut options = std::fs::OpenOptions::new();
         let file = options.create_new(true).write(true).mode(0o600).open(self.path(name));
-        file.and_then(|mut file| file.write_all(text.as_bytes())).expect("it is written");
+        file.and_then(|mut file| file.write_all(text.as_bytes())).expect("the file should be writable");
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -65,17 +68,16 @@ impl Nodes {
         format!("127.0.0.1:{}", self.control[id - 1])
     }
 
-    /// Where its peers reach a node.
     pub fn peer_address(&self, id: usize) -> String {
         format!("127.0.0.1:{}", self.peers[id - 1])
     }
 
-    /// Starts a node that does not run.
+    /// Starts a node, which must not be running.
     pub fn run(&mut self, id: usize) {
         let peers: Vec<_> =
-            self.peers.iter().enumerate().map(|(at, port)| format!("{}=127.0.0.1:{port}", at + 1)).collect();
+            self.peers.iter().enumerate().map(|(index, port)| format!("{}=127.0.0.1:{port}", index + 1)).collect();
         let ready = self.path(&format!("ready-{id}"));
-        // That of a former incarnation says nothing.
+        // Remove the stale ready file of the previous process.
         let _ = std::fs::remove_file(&ready);
         let mut command = Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         command
@@ -90,34 +92,43 @@ impl Nodes {
         if self.chaos {
             command.args(["--chaos", "--enable-chaos", "--token-file", &self.token("all")]);
         }
-        self.children[id - 1] = Some(quiet::spawn(&mut command));
+        self.children[id - 1] = Some(capture::spawn(&mut command));
     }
 
     pub fn wait_ready(&mut self, id: usize) {
         until(&format!("n{id} to be ready"), || {
-            let ended = self.children[id - 1].as_mut().and_then(|child| child.try_wait().expect("it can be asked"));
+            let ended = self.children[id - 1]
+                .as_mut()
+                .and_then(|child| child.try_wait().expect("the process status should be available"));
             assert!(ended.is_none(), "n{id} ended: {ended:?}");
             self.path(&format!("ready-{id}")).exists()
         });
     }
 
-    /// SIGKILL, and the end of it.
+    /// Sends SIGKILL to a node and waits for it to exit.
     pub fn kill(&mut self, id: usize) {
         if let Some(mut child) = self.children[id - 1].take() {
-            child.kill().expect("it can be killed");
-            child.wait().expect("it ends");
+            child.kill().expect("the signal should be sent");
+            child.wait().expect("the process should exit");
         }
     }
 
-    /// Waits until a node has ended by itself; gives its exit code.
+    /// Waits for a node to exit, and returns its exit code.
     pub fn wait_end(&mut self, id: usize) -> Option<i32> {
-        eventually!(!self.runs(id), "n{id} does not end");
-        self.children[id - 1].take().expect("it was started").wait().expect("it has ended").code()
+        eventually!(!self.runs(id), "n{id} is still running");
+        self.children[id - 1]
+            .take()
+            .expect("the node should be running")
+            .wait()
+            .expect("the process should exit")
+            .code()
     }
 
-    /// Whether its process is still there.
+    /// Returns whether the node's process is still running.
     pub fn runs(&mut self, id: usize) -> bool {
-        self.children[id - 1].as_mut().is_some_and(|child| child.try_wait().expect("it can be asked").is_none())
+        self.children[id - 1]
+            .as_mut()
+            .is_some_and(|child| child.try_wait().expect("the process status should be available").is_none())
     }
 }
 
@@ -129,23 +140,24 @@ impl Drop for Nodes {
     }
 }
 
-/// The processes of this executable that have `word` in their command line.
+/// Returns the ids of all processes whose command line contains `pattern`.
 #[cfg(target_os = "linux")]
-pub fn with_word(word: &str) -> Vec<u32> {
-    let processes = std::fs::read_dir("/proc").expect("Linux lists its processes");
+pub fn with_word(pattern: &str) -> Vec<u32> {
+    let processes = std::fs::read_dir("/proc").expect("the directory should be readable");
     let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let has = |pid: &u32| {
+    let matches = |pid: &u32| {
         let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        // A zombie's is empty.
-        String::from_utf8_lossy(&line).split('\0').any(|argument| argument.contains(word))
+        // Zombie processes never match, because their command line is empty.
+        String::from_utf8_lossy(&line).split('\0').any(|argument| argument.contains(pattern))
     };
-    pids.filter(has).collect()
+    pids.filter(matches).collect()
 }
 
-/// The same where there is no `/proc`.
+/// Returns the ids of all processes whose command line contains `pattern`.
 #[cfg(not(target_os = "linux"))]
-pub fn with_word(word: &str) -> Vec<u32> {
-    let listed = Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("ps runs");
+pub fn with_word(pattern: &str) -> Vec<u32> {
+    let listed =
+        Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("the command should run");
     let pid = |line: &str| line.split_whitespace().next()?.parse().ok();
-    String::from_utf8_lossy(&listed.stdout).lines().filter(|line| line.contains(word)).filter_map(pid).collect()
+    String::from_utf8_lossy(&listed.stdout).lines().filter(|line| line.contains(pattern)).filter_map(pid).collect()
 }

@@ -1,4 +1,4 @@
-//! The real binary, driven by lines through its `--json` door.
+//! Drives the real binary through its line-based `--json` and `--plain` modes.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -9,28 +9,28 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::quiet;
+use super::capture;
 use super::wait::TIMEOUT;
 
-/// A running `raft-tui --json`. Killed when it is dropped.
+/// A `raft-tui --json` process, which is killed on drop.
 pub struct Program {
     child: Child,
     input: Option<ChildStdin>,
     lines: Receiver<String>,
-    /// Every line that came, for the words of a failure.
+    /// All output lines received so far, for assertions and failure messages.
     pub heard: Vec<String>,
 }
 
 impl Program {
-    /// Starts it with these arguments besides `--json`; the log goes beside the tests' own files.
+    /// Starts `raft-tui --json` with additional arguments.
     pub fn start(arguments: &[&str]) -> Self {
         Self::spawn(Command::new(env!("CARGO_BIN_EXE_raft-tui")).arg("--json").args(arguments))
     }
 
-    /// Starts whatever ends up being `raft-tui --json`.
+    /// Spawns a command that runs `raft-tui --json`, possibly through a wrapper such as strace.
     pub fn spawn(command: &mut Command) -> Self {
-        let mut child = quiet::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
-        let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let mut child = capture::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
+        let output = BufReader::new(child.stdout.take().expect("the stream should be piped"));
         let (sender, lines) = channel();
         std::thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
@@ -47,28 +47,28 @@ impl Program {
         self.child.id()
     }
 
-    /// Writes a line without waiting for its answer. False: it reads no more.
+    /// Sends a line without waiting for the answer. Returns false if the program's input is closed.
     pub fn write(&mut self, line: &str) -> bool {
         self.input.as_mut().is_some_and(|input| writeln!(input, "{line}").is_ok())
     }
 
-    /// The next answer, if there is one before the output ends or patience does.
+    /// Waits for the next answer. Returns `None` if the output ends, and panics after a timeout.
     pub fn answer(&mut self) -> Option<Value> {
         match self.next(TIMEOUT) {
             Ok(answer) => Some(answer),
             Err(RecvTimeoutError::Disconnected) => None,
-            Err(RecvTimeoutError::Timeout) => panic!("no answer in time; heard last: {:#?}", self.last()),
+            Err(RecvTimeoutError::Timeout) => panic!("no answer in time; recent output: {:#?}", self.last()),
         }
     }
 
-    /// The next answer, if it is there already.
+    /// Returns the next answer if it has already arrived.
     pub fn answered(&mut self) -> Option<Value> {
         self.next(Duration::ZERO).ok()
     }
 
-    fn next(&mut self, patience: Duration) -> Result<Value, RecvTimeoutError> {
+    fn next(&mut self, timeout: Duration) -> Result<Value, RecvTimeoutError> {
         loop {
-            let line = self.lines.recv_timeout(patience)?;
+            let line = self.lines.recv_timeout(timeout)?;
             let value: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
             self.heard.push(line);
             if value["e"] == "answer" {
@@ -81,20 +81,21 @@ impl Program {
         &self.heard[self.heard.len().saturating_sub(40)..]
     }
 
-    /// Asks and gives the answer, whatever it is.
+    /// Sends a command and returns its answer, which may be an error.
     pub fn ask(&mut self, line: &str) -> Value {
-        assert!(self.write(line), "it reads `{line}`; heard last: {:#?}", self.last());
-        self.answer().unwrap_or_else(|| panic!("`{line}` is answered; heard last: {:#?}", self.last()))
+        assert!(self.write(line), "cannot send `{line}`; recent output: {:#?}", self.last());
+        self.answer().unwrap_or_else(|| panic!("`{line}` got no answer; recent output: {:#?}", self.last()))
     }
 
-    /// Asks and expects a good answer.
+    /// Sends a command, asserts that it succeeds, and returns its answer.
     pub fn good(&mut self, line: &str) -> Value {
         let answer = self.ask(line);
-        assert_eq!(answer["ok"], true, "`{line}` got {answer}; heard last: {:#?}", self.last());
+        assert_eq!(answer["ok"], true, "`{line}` got {answer}; recent output: {:#?}", self.last());
         answer
     }
 
-    /// Reads until a majority confirms the leader in time, which a busy machine may not do at once.
+    /// Sends a read, with retries. On a busy machine, the leader may fail to confirm its quorum in
+    /// time.
     pub fn read_soon(&mut self, line: &str) -> Value {
         for _ in 0..20 {
             let answer = self.ask(line);
@@ -102,31 +103,32 @@ impl Program {
                 return answer;
             }
         }
-        panic!("`{line}` was never answered; heard last: {:#?}", self.last());
+        panic!("`{line}` was never answered; recent output: {:#?}", self.last());
     }
 
-    /// Asks until the answer is good: on a busy machine a leader may not find its successor ready in time.
+    /// Repeats a leadership transfer until it succeeds. On a busy machine, the target may not be
+    /// ready in time.
     pub fn good_soon(&mut self, line: &str) {
         for _ in 0..20 {
             let answer = self.ask(line);
-            // It may have taken over late.
+            // An earlier transfer may have succeeded after its timeout.
             if answer["ok"] == true
                 || answer["text"].as_str().is_some_and(|text| text.contains("is already the leader"))
             {
                 return;
             }
-            // On a busy machine leadership also moves by itself.
+            // On a busy machine, an unrelated election may be in progress.
             if answer["code"] == "no_leader" {
                 self.good("wait leader");
                 continue;
             }
             assert!(
                 answer["code"] == "not_ready" || answer["code"] == "timed_out",
-                "`{line}` got {answer}; heard last: {:#?}",
+                "`{line}` got {answer}; recent output: {:#?}",
                 self.last()
             );
         }
-        panic!("`{line}` never worked; heard last: {:#?}", self.last());
+        panic!("`{line}` never succeeded; recent output: {:#?}", self.last());
     }
 
     pub fn all_good(&mut self, lines: &[&str]) {
@@ -135,101 +137,102 @@ impl Program {
         }
     }
 
-    /// What a read gives, in words.
+    /// Sends a read and returns the value as text.
     pub fn value(&mut self, line: &str) -> String {
         let answer = self.read_soon(line);
         answer["reply"].as_str().unwrap_or_else(|| panic!("`{line}` got {answer}")).to_owned()
     }
 
-    /// The node that leads, as `wait leader` says.
+    /// Waits for a leader and returns its name, such as `n1`.
     pub fn leader(&mut self) -> String {
         let answer = self.good("wait leader");
         let text = answer["text"].as_str().unwrap_or_default();
-        text.split_whitespace().find(|word| word.starts_with('n')).expect("a node is named").to_owned()
+        text.split_whitespace().find(|word| word.starts_with('n')).expect("the answer should name a node").to_owned()
     }
 
-    /// Events whose sentence holds `text`.
+    /// Counts the output lines that contain `text`.
     pub fn told(&self, text: &str) -> usize {
         self.heard.iter().filter(|line| line.contains(text)).count()
     }
 
-    /// SIGKILL, and the end of it.
+    /// Kills the program with SIGKILL, and returns all its output lines.
     pub fn kill(mut self) -> Vec<String> {
-        self.child.kill().expect("it can be killed");
-        self.child.wait().expect("it ends");
+        self.child.kill().expect("the signal should be sent");
+        self.child.wait().expect("the process should exit");
         while let Ok(line) = self.lines.recv() {
             self.heard.push(line);
         }
         std::mem::take(&mut self.heard)
     }
 
-    /// Ends the input and waits for the end.
+    /// Closes the program's input and waits for it to exit.
     pub fn end(mut self) -> ExitStatus {
         self.input = None;
         while let Ok(line) = self.lines.recv_timeout(TIMEOUT) {
             self.heard.push(line);
         }
-        self.child.wait().expect("it ends")
+        self.child.wait().expect("the process should exit")
     }
 }
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// The newest value of each key `k…` that was acknowledged; values rise with every write.
+/// Tracks the latest acknowledged value of the keys `k0`, `k1` and so on. Each write must use a
+/// larger value than the previous one.
 #[derive(Debug, Default)]
 pub struct Acknowledged {
     pub newest: BTreeMap<u64, u64>,
-    /// How many writes were acknowledged.
+    /// The number of acknowledged writes.
     pub writes: u64,
 }
 
 impl Acknowledged {
-    /// Takes note of an answer, if it acknowledges a `submit SET k… value`.
+    /// Records the written value if `answer` acknowledges a `SET` command.
     pub fn note(&mut self, answer: &Value) {
         if answer["e"] != "answer" || answer["kind"] != "applied" {
             return;
         }
-        let command = answer["command"].as_str().expect("a command is named");
+        let command = answer["command"].as_str().expect("the field should be a string");
         let mut words = command.split_whitespace().skip(2);
         let key = words.next().and_then(|key| key.strip_prefix('k')).and_then(|key| key.parse().ok());
         let value = words.next().and_then(|value| value.parse().ok());
-        let (key, value) = key.zip(value).expect("keys are k and a number, values are numbers");
+        let (key, value) = key.zip(value).expect("the command should be `SET k<number> <number>`");
         let newest = self.newest.entry(key).or_insert(value);
         *newest = value.max(*newest);
         self.writes += 1;
     }
 
-    /// Nothing acknowledged is missing.
+    /// Asserts that no acknowledged write has been lost.
     pub fn check(&self, program: &mut Program, after: &str) {
         for (key, value) in &self.newest {
-            let read: u64 = program.value(&format!("read k{key}")).parse().expect("values are numbers");
+            let read: u64 = program.value(&format!("read k{key}")).parse().expect("the number should parse");
             assert!(read >= *value, "k{key} had {value} acknowledged and has {read} after {after}");
         }
     }
 }
 
-/// Runs a whole script through the door for people and gives its output and how it ended.
-pub fn run_plain(arguments: &[&str], script: &str, folder: &Path) -> (String, ExitStatus) {
+/// Runs a script with `raft-tui --plain`, and returns the output and exit status.
+pub fn run_plain(arguments: &[&str], script: &str, dir: &Path) -> (String, ExitStatus) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_raft-tui"))
         .arg("--plain")
         .args(arguments)
         .arg("--log-file")
-        .arg(folder.join("script.log"))
+        .arg(dir.join("script.log"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the binary starts");
-    // One that refuses at once may have ended before it is written to.
-    let _ = child.stdin.take().expect("stdin is piped").write_all(script.as_bytes());
-    let output = child.wait_with_output().expect("it ends");
-    let text =
-        String::from_utf8(output.stdout).expect("plain output is text") + &String::from_utf8_lossy(&output.stderr);
+        .expect("the process should start");
+    // Ignore write errors, because the program may exit without reading its input.
+    let _ = child.stdin.take().expect("the stream should be piped").write_all(script.as_bytes());
+    let output = child.wait_with_output().expect("the process should exit");
+    let text = String::from_utf8(output.stdout).expect("the output should be UTF-8")
+        + &String::from_utf8_lossy(&output.stderr);
     (text, output.status)
 }

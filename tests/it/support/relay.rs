@@ -1,6 +1,7 @@
-//! A relay in front of an etcd member's peer port, which can stop the bytes of one direction without root.
+//! A relay in front of an etcd member's peer port, which can block one direction without root.
 //!
-//! A cut applies to the direction of the bytes, whoever dialed. etcd names the dialer in a header of its requests.
+//! A cut applies to the direction in which bytes flow, regardless of which member opened the
+//! connection. The relay identifies that member by a header in etcd's requests.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -9,25 +10,27 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::Duration;
 
-/// The links that pass nothing: the advertised peer address of the sender and of the receiver.
+/// The blocked links, as pairs of the sender's and the receiver's advertised peer address.
 pub type Cuts = Mutex<BTreeSet<(String, String)>>;
 
 const HEADER: &str = "X-Peerurls: http://";
 
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Relays from `listen` to `target` until `cuts` is dropped.
 pub fn start(listen: String, target: String, cuts: &Arc<Cuts>) {
-    let listener = TcpListener::bind(&listen).expect("the address is free");
-    listener.set_nonblocking(true).expect("a socket of our own");
+    let listener = TcpListener::bind(&listen).expect("the address should be free");
+    listener.set_nonblocking(true).expect("the socket option should be set");
     let cuts = Arc::downgrade(cuts);
     thread::spawn(move || {
         while cuts.strong_count() > 0 {
             let Ok((dialer, _)) = listener.accept() else {
-                thread::sleep(LOOK_EVERY);
+                thread::sleep(POLL_INTERVAL);
                 continue;
             };
-            let (listen, target, cuts) = (listen.clone(), target.clone(), cuts.clone());
+            let listen = listen.clone();
+            let target = target.clone();
+            let cuts = cuts.clone();
             thread::spawn(move || serve(dialer, &listen, &target, &cuts));
         }
     });
@@ -38,32 +41,38 @@ fn serve(dialer: TcpStream, listen: &str, target: &str, cuts: &Weak<Cuts>) -> Op
     for stream in [&dialer, &member] {
         stream.set_nodelay(true).ok()?;
     }
-    let (reader, writer) = (member.try_clone().ok()?, dialer.try_clone().ok()?);
-    let who = OnceLock::new();
+    let reader = member.try_clone().ok()?;
+    let writer = dialer.try_clone().ok()?;
+    let dialer_url = OnceLock::new();
     let is_cut = |from: &str, to: &str| {
-        cuts.upgrade().is_some_and(|cuts| cuts.lock().expect("no holder panics").contains(&(from.into(), to.into())))
+        cuts.upgrade().is_some_and(|cuts| {
+            cuts.lock().expect("the mutex should not be poisoned").contains(&(from.into(), to.into()))
+        })
     };
     thread::scope(|scope| {
-        scope.spawn(|| pump(reader, writer, |_| who.get().is_some_and(|who: &String| is_cut(listen, who))));
+        scope.spawn(|| {
+            pump(reader, writer, |_| dialer_url.get().is_some_and(|dialer_url: &String| is_cut(listen, dialer_url)))
+        });
         pump(dialer, member, |bytes| {
-            // A connection may carry health probes, which name no dialer, before it is reused for messages.
-            if who.get().is_none()
+            // Health probes do not identify their sender, so keep looking for the header in later
+            // requests.
+            if dialer_url.get().is_none()
                 && let Some(url) = String::from_utf8_lossy(bytes).lines().find_map(|line| line.strip_prefix(HEADER))
             {
-                who.get_or_init(|| url.to_owned());
+                dialer_url.get_or_init(|| url.to_owned());
             }
-            who.get().is_some_and(|who| is_cut(who, listen))
+            dialer_url.get().is_some_and(|dialer_url| is_cut(dialer_url, listen))
         });
     });
     Some(())
 }
 
-/// Copies bytes, and holds them back while `is_held` says so.
+/// Copies bytes between two streams, and pauses while `is_held` returns true.
 fn pump(mut from: TcpStream, mut to: TcpStream, is_held: impl Fn(&[u8]) -> bool) {
     let mut bytes = vec![0; 16 << 10];
     while let Ok(length @ 1..) = from.read(&mut bytes) {
         while is_held(&bytes[..length]) {
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
         if to.write_all(&bytes[..length]).is_err() {
             break;

@@ -20,22 +20,23 @@ pub const ARMED: &str = "--access operator --arm test";
 pub fn write_private(path: &Path, content: &str) -> String {
     fs::write(path, content)
         .and_then(|()| fs::set_permissions(path, fs::Permissions::from_mode(0o600)))
-        .expect("a file of our own");
+        .expect("the file should be writable");
     path.display().to_string()
 }
 
-/// Makes a CA, and a certificate for these hosts with the common name `watcher`. Returns the CA, certificate and key files.
+/// Creates a CA, and a certificate for `hosts` with the common name `watcher`. Returns the paths of
+/// the CA, certificate and key files.
 pub fn certificates(directory: &Path, name: &str, hosts: Vec<String>) -> [String; 3] {
-    let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+    let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("the key should be generated"));
     let mut ca = CertificateParams::default();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     ca.distinguished_name.push(DnType::CommonName, name);
-    let ca_pem = ca.self_signed(&ca_key).expect("a CA").pem();
-    let mut own = CertificateParams::new(hosts).expect("valid hosts");
-    own.distinguished_name.push(DnType::CommonName, "watcher");
-    let own_pem = own.signed_by(&key, &Issuer::new(ca, ca_key)).expect("a certificate").pem();
-    [("ca", ca_pem), ("crt", own_pem), ("key", key.serialize_pem())]
-        .map(|(ending, pem)| write_private(&directory.join(format!("{name}.{ending}")), &pem))
+    let ca_pem = ca.self_signed(&ca_key).expect("the certificate should be signed").pem();
+    let mut leaf = CertificateParams::new(hosts).expect("the host names should be valid");
+    leaf.distinguished_name.push(DnType::CommonName, "watcher");
+    let leaf_pem = leaf.signed_by(&key, &Issuer::new(ca, ca_key)).expect("the certificate should be signed").pem();
+    [("ca", ca_pem), ("crt", leaf_pem), ("key", key.serialize_pem())]
+        .map(|(extension, pem)| write_private(&directory.join(format!("{name}.{extension}")), &pem))
 }
 
 /// Turns authentication on, with the users `root` and `watcher`.
@@ -50,19 +51,22 @@ pub fn enable_auth(etcd: &Etcd) {
 
 pub struct SecuredEtcd {
     pub etcd: Etcd,
-    /// Commands run here, beside the certificates and the password file.
+    /// The shell for running commands. Its directory holds the certificates and the password file.
     pub shell: Shell,
-    /// What `raft-tui` gets as `--endpoints`. It starts as all three members.
+    /// The addresses that are passed to `--endpoints`. Initially, all three members are listed.
     pub endpoints: Vec<String>,
 }
 
 impl SecuredEtcd {
-    /// Starts three members that the first one leads, or skips the test.
+    /// Starts three members and makes the first one the leader. Returns `None` if the test is
+    /// skipped.
     pub fn start(flags: &[&str]) -> Option<Self> {
-        let (etcd, shell) = (require(&[Need::Program("etcdctl")]).then(Etcd::new)??, Shell::new());
+        let etcd = require(&[Need::Program("etcdctl")]).then(Etcd::new)??;
+        let shell = Shell::new();
         let [ca, cert, key] = certificates(&shell.path(""), "etcd", (0..4).map(|member| etcd.host(member)).collect());
         write_private(&shell.path("root's password"), "secret-of-root\n");
-        let (cert, key) = (format!("--cert-file={cert}"), format!("--key-file={key}"));
+        let cert = format!("--cert-file={cert}");
+        let key = format!("--key-file={key}");
         let secure = ["--trusted-ca-file", &ca, &cert, &key, "--client-cert-auth", "--bcrypt-cost=4", "--pre-vote"];
         let etcd = etcd.with(&[&secure, flags].concat());
         enable_auth(&etcd);
@@ -92,14 +96,14 @@ impl SecuredEtcd {
         )
     }
 
-    /// Repeats a script until it has this exit code and output.
+    /// Repeats a script until it exits with `code` and prints all `parts`.
     pub fn until(&self, script: &str, code: i32, parts: &[&str]) -> Ran {
         retry(|| {
-            let ran = self.shell.run(script);
-            if ran.code == code && ran.has(parts) {
-                Ok(ran)
+            let output = self.shell.run(script);
+            if output.code == code && output.has(parts) {
+                Ok(output)
             } else {
-                Err(format!("{script}: {} {}", ran.code, ran.text))
+                Err(format!("{script}: {} {}", output.code, output.text))
             }
         })
     }
@@ -116,7 +120,7 @@ impl SecuredEtcd {
         )
     }
 
-    /// Repeats a subcommand of `raft-tui` until it has this exit code and output.
+    /// Repeats a `raft-tui` subcommand until it exits with `code` and prints all `parts`.
     pub fn expect(&self, arguments: &str, code: i32, parts: &[&str]) -> Ran {
         self.until(&self.line(arguments), code, parts)
     }
@@ -133,14 +137,16 @@ impl SecuredEtcd {
         });
     }
 
-    /// Restores the first members as a new cluster, each from its own file.
+    /// Restores a new cluster with one member for each snapshot in `files`.
     pub fn restore(&mut self, files: &[&str]) {
         let members = 0..files.len();
         let peers: Vec<_> =
-            members.clone().map(|it| format!("{}={}", Etcd::name(it), self.etcd.peer_url(it))).collect();
+            members.clone().map(|member| format!("{}={}", Etcd::name(member), self.etcd.peer_url(member))).collect();
         for (member, file) in files.iter().enumerate() {
             self.etcd.kill(member);
-            let (name, url, peers) = (Etcd::name(member), self.etcd.peer_url(member), peers.join(","));
+            let name = Etcd::name(member);
+            let url = self.etcd.peer_url(member);
+            let peers = peers.join(",");
             let directory = self.etcd.directory.path().join(&name);
             fs::remove_dir_all(&directory).expect("the member should have a data directory");
             self.shell.ok(&format!(

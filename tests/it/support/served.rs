@@ -1,4 +1,4 @@
-//! One node of a library user, on loopback in this process, until a test stops it.
+//! Runs an embedded server on loopback, inside the test process.
 
 use std::path::PathBuf;
 
@@ -9,9 +9,9 @@ use tokio::task::JoinHandle;
 
 use super::nodes::free_ports;
 
-/// A cluster of one that runs this machine.
+/// A running single-node cluster with a custom state machine.
 pub struct Served {
-    /// Where consoles reach it.
+    /// The node's control address.
     pub control: String,
     stop: oneshot::Sender<()>,
     running: JoinHandle<bool>,
@@ -28,7 +28,7 @@ impl Served {
             .data_dir(data_dir)
             .machine(machine)
             .bootstrap(true);
-        let server = server.start().await.expect("it starts");
+        let server = server.start().await.expect("startup should succeed");
         let control = server.control_address().to_string();
         let (stop, stopped) = oneshot::channel::<()>();
         let running = tokio::spawn(async move {
@@ -40,9 +40,9 @@ impl Served {
         Self { control, stop, running }
     }
 
-    /// Returns when its store is closed.
+    /// Stops the server, and waits until its store is closed.
     pub async fn stop(self) {
-        self.stop.send(()).expect("it runs");
-        assert!(self.running.await.expect("it does not panic"), "it stops cleanly");
+        self.stop.send(()).expect("the server should be running");
+        assert!(self.running.await.expect("the task should not panic"), "the server should stop cleanly");
     }
 }

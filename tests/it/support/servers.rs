@@ -17,16 +17,17 @@ use super::wait::{TIMEOUT, retry};
 
 const API_PORT: u16 = 24_200;
 const PEER_PORT: u16 = 24_201;
-/// For clients of NATS, and for gossip elsewhere.
-const THIRD_PORT: u16 = 24_202;
+/// The client port for NATS, and the gossip port for Nomad and Consul.
+const CLIENT_OR_GOSSIP_PORT: u16 = 24_202;
 
-/// The server that `tests/servers.sh` has fetched. Without it, the test is skipped.
+/// Returns the server binary that `tests/servers.sh` fetched. Skips the test if it is missing.
 pub fn program(engine: EngineKind) -> Option<PathBuf> {
     let name = engine.name();
     require_server(name, &name.replace("nats", "nats-server"))
 }
 
-/// Whether this test runs in a network namespace of its own. If not, it is run again in one, and must pass there.
+/// Returns true if the current test runs in its own network namespace. Otherwise reruns the test in
+/// a new namespace, asserts that it passes, and returns false.
 fn is_isolated() -> bool {
     if std::env::var_os("RAFT_TUI_TEST_ISOLATED").is_some() {
         return true;
@@ -34,13 +35,13 @@ fn is_isolated() -> bool {
     if !require(&[Need::UserNamespaces]) {
         return false;
     }
-    let mut again = Command::new("unshare");
-    again
+    let mut rerun = Command::new("unshare");
+    rerun
         .args(["-rn", "sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"])
-        .arg(std::env::current_exe().expect("a path"));
-    again.args(["--ignored", "--exact", std::thread::current().name().expect("a test")]);
-    let ran = finish(again.env("RAFT_TUI_TEST_ISOLATED", "1").env("CI", "1"));
-    assert!(ran.code == 0 && ran.has(&["1 passed"]), "{}", ran.text);
+        .arg(std::env::current_exe().expect("the test binary should have a path"));
+    rerun.args(["--ignored", "--exact", std::thread::current().name().expect("the test thread should have a name")]);
+    let output = finish(rerun.env("RAFT_TUI_TEST_ISOLATED", "1").env("CI", "1"));
+    assert!(output.code == 0 && output.has(&["1 passed"]), "{}", output.text);
     false
 }
 
@@ -48,9 +49,9 @@ pub struct Servers {
     pub engine: EngineKind,
     subnet: String,
     members: Vec<Option<Owned>>,
-    /// The token of the test's own calls.
+    /// The token for API requests that the test sends directly.
     pub root_token: String,
-    /// The token that raft-tui gets.
+    /// The token that is passed to raft-tui.
     pub token: String,
     pub directory: TempDir,
 }
@@ -60,20 +61,21 @@ impl Servers {
         static CLUSTERS: AtomicU32 = AtomicU32::new(0);
         let program = program(engine)?;
         let subnet = format!("127.{}.{}", 64 + std::process::id() % 190, CLUSTERS.fetch_add(1, Ordering::Relaxed));
-        let directory = tempfile::tempdir().expect("a directory");
+        let directory = tempfile::tempdir().expect("the temp dir should be created");
         let mut servers =
             Self { engine, subnet, members: Vec::new(), root_token: String::new(), token: String::new(), directory };
         for member in 0..3 {
             let home = servers.directory.path().join(member.to_string());
-            let ((arguments, config), file) = (servers.config(member, &home), home.with_extension("json"));
+            let (arguments, config) = servers.config(member, &home);
+            let file = home.with_extension("json");
             std::fs::create_dir(&home)
                 .and_then(|()| std::fs::write(&file, format!("{config:#}")))
-                .expect("a directory of our own");
+                .expect("the file should be writable");
             let mut command = Command::new(&program);
             command.env_clear().env("HOME", home).env("CHECKPOINT_DISABLE", "1").args(arguments.split(' ')).arg(file);
-            servers
-                .members
-                .push(Some(Owned(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts"))));
+            servers.members.push(Some(Owned(
+                command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start"),
+            )));
         }
         Some(servers)
     }
@@ -85,7 +87,7 @@ impl Servers {
         is_isolated().then(|| Self::start(engine)).flatten()
     }
 
-    /// NATS with the streams ORDERS and EVENTS, and the consumer ORDERS/billing.
+    /// Starts NATS with the streams ORDERS and EVENTS, and the consumer ORDERS/billing.
     pub fn nats() -> Option<Self> {
         let nats = Self::start(EngineKind::Nats)?;
         for name in ["ORDERS", "EVENTS"] {
@@ -100,14 +102,15 @@ impl Servers {
     }
 
     fn config(&self, member: usize, data: &Path) -> (&'static str, Value) {
-        let (name, host) = (format!("s{member}"), self.host(member));
+        let name = format!("s{member}");
+        let host = self.host(member);
         let at = |port| format!("{host}:{port}");
         let all = |scheme, port| [0, 1, 2].map(|peer| format!("{scheme}{}:{port}", self.host(peer)));
         match self.engine {
             EngineKind::Nats => (
                 "-c",
                 json!({
-                    "server_name": name, "listen": at(THIRD_PORT), "http": at(API_PORT), "jetstream": {"store_dir": data},
+                    "server_name": name, "listen": at(CLIENT_OR_GOSSIP_PORT), "http": at(API_PORT), "jetstream": {"store_dir": data},
                     "cluster": {"name": "shop", "listen": at(PEER_PORT), "routes": all("nats://", PEER_PORT)},
                     "accounts": {"$SYS": {"users": [{"user": "admin", "password": "secret"}]}},
                 }),
@@ -124,10 +127,10 @@ impl Servers {
                 "agent -config",
                 json!({
                     "name": name, "data_dir": data, "bind_addr": host, "disable_update_check": true, "acl": {"enabled": true},
-                    "ports": {"http": API_PORT, "rpc": PEER_PORT, "serf": THIRD_PORT},
+                    "ports": {"http": API_PORT, "rpc": PEER_PORT, "serf": CLIENT_OR_GOSSIP_PORT},
                     "advertise": {"http": host, "rpc": host, "serf": host},
                     "server": {"enabled": true, "bootstrap_expect": 3,
-                        "server_join": {"retry_join": all("", THIRD_PORT), "retry_interval": "1s"}},
+                        "server_join": {"retry_join": all("", CLIENT_OR_GOSSIP_PORT), "retry_interval": "1s"}},
                     "consul": {"auto_advertise": false, "server_auto_join": false, "client_auto_join": false},
                 }),
             ),
@@ -135,8 +138,8 @@ impl Servers {
                 "agent -config-file",
                 json!({
                     "node_name": name, "data_dir": data, "bind_addr": host, "client_addr": host, "disable_update_check": true,
-                    "server": true, "bootstrap_expect": 3, "retry_join": all("", THIRD_PORT), "retry_interval": "1s",
-                    "ports": {"http": API_PORT, "server": PEER_PORT, "serf_lan": THIRD_PORT, "serf_wan": -1, "dns": -1},
+                    "server": true, "bootstrap_expect": 3, "retry_join": all("", CLIENT_OR_GOSSIP_PORT), "retry_interval": "1s",
+                    "ports": {"http": API_PORT, "server": PEER_PORT, "serf_lan": CLIENT_OR_GOSSIP_PORT, "serf_wan": -1, "dns": -1},
                     "primary_datacenter": "dc1", "acl": {"enabled": true, "default_policy": "deny"},
                 }),
             ),
@@ -188,7 +191,7 @@ impl Servers {
         let text =
             format!("CONNECT {{}}\r\nSUB r 1\r\nPUB $JS.API.{subject} r {}\r\n{body}\r\n", body.to_string().len());
         retry(|| {
-            let reply = BufReader::new(self.send(0, THIRD_PORT, &text)?)
+            let reply = BufReader::new(self.send(0, CLIENT_OR_GOSSIP_PORT, &text)?)
                 .lines()
                 .map_while(Result::ok)
                 .find(|line| line.starts_with('{'));
@@ -205,24 +208,24 @@ impl Servers {
     #[track_caller]
     pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> Ran {
         retry(|| {
-            let ran = self.run(line);
-            if ran.code == code && ran.has(parts) {
-                Ok(ran)
+            let output = self.run(line);
+            if output.code == code && output.has(parts) {
+                Ok(output)
             } else {
-                Err(format!("exit code {}: {}", ran.code, ran.text))
+                Err(format!("exit code {}: {}", output.code, output.text))
             }
         })
     }
 
-    /// The leader, followed by the other two.
+    /// Returns the indices of the three servers, starting with the leader.
     pub fn by_role(&self) -> [usize; 3] {
         let check = self.expect("check --expect 3 -o json", 0, &[]).json();
         let leader: usize = check["leader"]
             .as_str()
-            .expect("a leader")
+            .expect("there should be a leader")
             .trim_matches(|c: char| !c.is_ascii_digit())
             .parse()
-            .expect("a number");
+            .expect("the number should parse");
         [0, 1, 2].map(|step| (leader + step) % 3)
     }
 }

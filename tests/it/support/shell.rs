@@ -1,4 +1,5 @@
-//! Runs shell commands as a user would: in an empty home directory, with the real binary on the PATH.
+//! Runs shell commands as a user would: in an empty home directory, with the real binary on the
+//! PATH.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,7 +13,7 @@ pub struct Shell(TempDir);
 
 impl Shell {
     pub fn new() -> Self {
-        Self(tempfile::tempdir().expect("a directory"))
+        Self(tempfile::tempdir().expect("the temp dir should be created"))
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -21,8 +22,9 @@ impl Shell {
 
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) {
         let path = self.path(name);
-        std::fs::create_dir_all(path.parent().expect("a parent")).expect("the directory is created");
-        std::fs::write(path, content).expect("the file is written");
+        std::fs::create_dir_all(path.parent().expect("the path should have a parent"))
+            .expect("the directory should be created");
+        std::fs::write(path, content).expect("the file should be writable");
     }
 
     pub fn read(&self, name: &str) -> String {
@@ -31,7 +33,7 @@ impl Shell {
     }
 
     pub fn command(&self, script: &str) -> Command {
-        let programs = Path::new(PROGRAM).parent().expect("a parent").display();
+        let programs = Path::new(PROGRAM).parent().expect("the path should have a parent").display();
         let mut command = Command::new("bash");
         command.args(["-o", "pipefail", "-ec", script]).current_dir(self.0.path()).stdin(Stdio::null()).env_clear();
         command
@@ -47,14 +49,14 @@ impl Shell {
     /// Runs a script that must exit with `code` and print all `parts`.
     #[track_caller]
     pub fn expect(&self, script: &str, code: i32, parts: &[&str]) -> Ran {
-        let ran = self.run(script);
+        let output = self.run(script);
         assert!(
-            ran.code == code && ran.has(parts),
+            output.code == code && output.has(parts),
             "`{script}`: expected {code} {parts:?}, got {} {:.900}",
-            ran.code,
-            ran.text
+            output.code,
+            output.text
         );
-        ran
+        output
     }
 
     /// Runs a script that must succeed, and returns its standard output.

@@ -1,29 +1,29 @@
-//! What a program has really synced, read from a trace of its system calls (`strace -f -y`).
+//! Determines from the output of `strace -f -y` how much of each file a program has synced.
 //!
-//! For each file: how far it was written, in order, by the time that the newest sync began which has ended. What lies
-//! beyond that a power cut may take away.
+//! Files are assumed to be written sequentially. A completed sync covers the bytes that were
+//! written before the sync started. A power failure may lose all later bytes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The calls that have to be in the trace.
+/// The system calls that the trace must include.
 pub const CALLS: &str = "openat,lseek,ftruncate,write,pwrite64,fsync,fdatasync";
 
 #[derive(Default)]
 struct Files {
-    /// Position of each descriptor; `None`: it appends.
+    /// The offset of each file descriptor, or `None` in append mode.
     positions: BTreeMap<u64, Option<u64>>,
-    /// Length of each file; a preallocated one is longer than what was written.
+    /// The length of each file, including preallocated space.
     lengths: BTreeMap<PathBuf, u64>,
-    /// How far each file was written.
+    /// The offset up to which each file has been written.
     written: BTreeMap<PathBuf, u64>,
-    /// How far each file was synced.
+    /// The offset up to which each file has been synced.
     synced: BTreeMap<PathBuf, u64>,
-    /// Syncs that have begun, by thread: the file, and how far it was written then.
-    begun: BTreeMap<u64, (PathBuf, u64)>,
+    /// The sync in progress on each thread, with the file and the offset that the sync will cover.
+    pending_syncs: BTreeMap<u64, (PathBuf, u64)>,
 }
 
-/// A call: its name, its descriptor with the file's path, what else it was given, and its result if it has ended.
+/// A system call parsed from one line of the trace. An unfinished call has no result.
 struct Call<'a> {
     name: &'a str,
     descriptor: Option<(u64, PathBuf)>,
@@ -32,7 +32,7 @@ struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// The number before the closing parenthesis, which strace pads with spaces.
+    /// Parses the last argument as a number. strace may add spaces after the closing parenthesis.
     fn last_argument(&self) -> Option<u64> {
         let (call, _) = self.rest.rsplit_once(" = ")?;
         let (_, last) = call.trim_end().strip_suffix(')')?.rsplit_once(", ")?;
@@ -50,11 +50,13 @@ fn parse(text: &str) -> Option<Call<'_>> {
     Some(Call { name, descriptor, rest, result })
 }
 
-/// How far each file was synced when the trace ended, in bytes. `before` is how long files were, and synced, when it began.
+/// Returns the synced length of each file at the end of the trace. `before` holds the initial
+/// lengths, which count as synced.
 pub fn synced_lengths(trace: &str, before: &BTreeMap<PathBuf, u64>) -> BTreeMap<PathBuf, u64> {
     let mut files =
         Files { lengths: before.clone(), written: before.clone(), synced: before.clone(), ..Files::default() };
-    // Calls that were interrupted in the trace by those of other threads: their beginning.
+    // strace splits a call in two if another thread interrupts it. Keep the first half for each
+    // thread.
     let mut unfinished: BTreeMap<u64, String> = BTreeMap::new();
     for line in trace.lines() {
         let Some((thread, text)) = line.trim_start().split_once(' ') else { continue };
@@ -79,7 +81,7 @@ impl Files {
         let Some(call) = parse(text) else { return };
         if let ("fsync" | "fdatasync", Some((_, path))) = (call.name, call.descriptor) {
             let written = self.written.get(&path).copied().unwrap_or(0);
-            self.begun.insert(thread, (path, written));
+            self.pending_syncs.insert(thread, (path, written));
         }
     }
 
@@ -91,7 +93,7 @@ impl Files {
                 self.positions.insert(descriptor as u64, position);
             }
             ("ftruncate", Some((_, path)), Some(0)) => {
-                let length = call.last_argument().expect("a length is told");
+                let length = call.last_argument().expect("the last argument should be a number");
                 for known in [&mut self.written, &mut self.synced] {
                     if let Some(known) = known.get_mut(&path) {
                         *known = length.min(*known);
@@ -116,12 +118,12 @@ impl Files {
                 *written = end.max(*written);
             }
             ("pwrite64", Some((_, path)), Some(count)) if count > 0 => {
-                let end = call.last_argument().expect("an offset is told") + count as u64;
+                let end = call.last_argument().expect("the last argument should be a number") + count as u64;
                 let written = self.written.entry(path).or_default();
                 *written = end.max(*written);
             }
             ("fsync" | "fdatasync", _, Some(0)) => {
-                if let Some((path, written)) = self.begun.remove(&thread) {
+                if let Some((path, written)) = self.pending_syncs.remove(&thread) {
                     let synced = self.synced.entry(path).or_default();
                     *synced = written.max(*synced);
                 }
@@ -132,7 +134,7 @@ impl Files {
 }
 
 #[test]
-fn a_sync_covers_what_was_written_before_it_began() {
+fn sync_covers_only_bytes_written_before_it_started() {
     let trace = "\
 7 openat(AT_FDCWD</>, \"/d/0.jnl\", O_RDWR) = 5</d/0.jnl>
 7 write(5</d/0.jnl>, \"abc\"..., 100) = 100

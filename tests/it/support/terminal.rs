@@ -1,6 +1,6 @@
-//! The real binary on a real pseudo-terminal: keys in, picture out.
+//! Runs a program on a pseudo-terminal, sends it keys, and reads its screen.
 //!
-//! Kept true: a test fails if a byte came that is not allowed on a terminal, whatever else it looks at.
+//! All output is checked against an allow list, and any forbidden byte fails the test.
 
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
@@ -11,27 +11,28 @@ use std::time::{Duration, Instant};
 
 use portable_pty::{Child, CommandBuilder, ExitStatus, MasterPty, PtySize, native_pty_system};
 
-use super::allowed::{Allowed, Speaker};
+use super::allow_list::{AllowList, Source};
 use super::wait::{eventually, retry};
 
-/// How long what an ended program wrote may take to be read; what it started may hold the terminal open for longer.
-const READ_WITHIN: Duration = Duration::from_secs(5);
+/// The time limit for reading the remaining output after the program exits. Its child processes may
+/// keep the terminal open for longer.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A program on its terminal. Killed when it is dropped.
+/// A program that runs on a pseudo-terminal, and is killed on drop.
 pub struct Terminal {
     child: Box<dyn Child + Send + Sync>,
     master: Option<Box<dyn MasterPty + Send>>,
     keys: Option<Box<dyn Write + Send>>,
-    /// Ends the reading, which holds the terminal open too.
+    /// Stops the reader thread, which would otherwise keep the terminal open.
     closed: Arc<AtomicBool>,
-    heard: Arc<Mutex<Heard>>,
+    parsers: Arc<Mutex<Parsers>>,
     reader: JoinHandle<()>,
 }
 
-/// All that a program wrote.
-struct Heard {
+/// The parsers that consume the program's output.
+struct Parsers {
     screen: vt100::Parser,
-    allowed: Allowed,
+    allow_list: AllowList,
 }
 
 const fn size(columns: u16, rows: u16) -> PtySize {
@@ -39,26 +40,26 @@ const fn size(columns: u16, rows: u16) -> PtySize {
 }
 
 impl Terminal {
-    /// Starts `raft-tui` with these arguments on a terminal of this size.
+    /// Starts `raft-tui` on a terminal of the given size.
     pub fn start(columns: u16, rows: u16, arguments: &[&str]) -> Self {
         Self::start_in(columns, rows, arguments, &[])
     }
 
-    /// The same with these in the environment.
-    pub fn start_in(columns: u16, rows: u16, arguments: &[&str], said: &[(&str, &str)]) -> Self {
+    /// Like [`Self::start`], but sets additional environment variables.
+    pub fn start_in(columns: u16, rows: u16, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_raft-tui"));
         command.args(arguments);
-        Self::usual(&mut command);
-        for (name, value) in said {
+        Self::set_default_env(&mut command);
+        for (name, value) in environment {
             command.env(name, value);
         }
-        Self::run(columns, rows, command, Speaker::Program)
+        Self::run(columns, rows, command, Source::Program)
     }
 
-    /// The environment of most terminals.
-    fn usual(command: &mut CommandBuilder) {
+    /// Sets the environment variables of a typical terminal.
+    fn set_default_env(command: &mut CommandBuilder) {
         command.env("TERM", "xterm-256color");
-        // What the person at this machine prefers is no part of a test.
+        // Ignore the settings of the user who runs the tests.
         command.env("XDG_CONFIG_HOME", "/dev/null");
         command.env("LANG", "C.UTF-8");
         for name in ["NO_COLOR", "LC_ALL", "LC_CTYPE"] {
@@ -66,154 +67,160 @@ impl Terminal {
         }
     }
 
-    /// Starts another program on a terminal of this size.
+    /// Starts an arbitrary program on a terminal of the given size.
     pub fn other(columns: u16, rows: u16, program: &str, arguments: &[&str]) -> Self {
         let mut command = CommandBuilder::new(program);
         command.args(arguments);
-        Self::usual(&mut command);
-        Self::run(columns, rows, command, Speaker::Program)
+        Self::set_default_env(&mut command);
+        Self::run(columns, rows, command, Source::Program)
     }
 
-    /// Starts one test of this very binary, with a word in its environment that lets it do what it does.
-    pub fn this_test(columns: u16, rows: u16, test: &str, word: &str, value: &str) -> Self {
-        let mut command = CommandBuilder::new(std::env::current_exe().expect("a test is a program"));
+    /// Runs one test of the current binary on a terminal, with `variable` set in its environment.
+    pub fn this_test(columns: u16, rows: u16, test: &str, variable: &str, value: &str) -> Self {
+        let mut command = CommandBuilder::new(std::env::current_exe().expect("the test binary should have a path"));
         command.args(["--exact", test, "--nocapture"]);
-        Self::usual(&mut command);
-        command.env(word, value);
-        Self::run(columns, rows, command, Speaker::Program)
+        Self::set_default_env(&mut command);
+        command.env(variable, value);
+        Self::run(columns, rows, command, Source::Program)
     }
 
-    /// Starts a shell with job control, as people have one.
+    /// Starts an interactive shell with job control.
     pub fn shell(columns: u16, rows: u16) -> Self {
         let mut command = CommandBuilder::new("bash");
         command.args(["--norc", "--noprofile", "-i"]);
-        Self::usual(&mut command);
+        Self::set_default_env(&mut command);
         command.env("PS1", "shell> ");
-        Self::run(columns, rows, command, Speaker::Shell)
+        Self::run(columns, rows, command, Source::Shell)
     }
 
-    fn run(columns: u16, rows: u16, command: CommandBuilder, speaker: Speaker) -> Self {
-        let pair = native_pty_system().openpty(size(columns, rows)).expect("the system has terminals");
-        let child = pair.slave.spawn_command(command).expect("the binary starts");
+    fn run(columns: u16, rows: u16, command: CommandBuilder, source: Source) -> Self {
+        let pair = native_pty_system().openpty(size(columns, rows)).expect("a pseudo-terminal should open");
+        let child = pair.slave.spawn_command(command).expect("the process should start");
         drop(pair.slave);
-        let wide = |length| NonZeroU16::new(length).expect("a terminal has cells");
-        let screen = vt100::Parser::new(wide(rows), wide(columns), 0);
-        let heard = Arc::new(Mutex::new(Heard { screen, allowed: Allowed::new(speaker) }));
-        let mut output = pair.master.try_clone_reader().expect("a terminal can be read");
+        let non_zero = |length| NonZeroU16::new(length).expect("the size should not be zero");
+        let screen = vt100::Parser::new(non_zero(rows), non_zero(columns), 0);
+        let parsers = Arc::new(Mutex::new(Parsers { screen, allow_list: AllowList::new(source) }));
+        let mut output = pair.master.try_clone_reader().expect("the output should be readable");
         let closed = Arc::new(AtomicBool::new(false));
         let reader = std::thread::spawn({
-            let (heard, closed) = (Arc::clone(&heard), Arc::clone(&closed));
+            let parsers = Arc::clone(&parsers);
+            let closed = Arc::clone(&closed);
             move || {
                 let mut bytes = [0; 4096];
                 while let Ok(count) = output.read(&mut bytes) {
                     if count == 0 || closed.load(Ordering::SeqCst) {
                         return;
                     }
-                    let mut heard = heard.lock().unwrap_or_else(PoisonError::into_inner);
-                    heard.allowed.read(&bytes[..count]);
-                    heard.screen.process(&bytes[..count]);
+                    let mut parsers = parsers.lock().unwrap_or_else(PoisonError::into_inner);
+                    parsers.allow_list.read(&bytes[..count]);
+                    parsers.screen.process(&bytes[..count]);
                 }
             }
         });
-        let keys = pair.master.take_writer().expect("a terminal can be typed on");
-        Self { child, master: Some(pair.master), keys: Some(keys), closed, heard, reader }
+        let keys = pair.master.take_writer().expect("the terminal should be writable");
+        Self { child, master: Some(pair.master), keys: Some(keys), closed, parsers, reader }
     }
 
     pub fn id(&self) -> u32 {
-        self.child.process_id().expect("it has an id")
+        self.child.process_id().expect("the pid should be valid")
     }
 
-    fn heard(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    fn parsers(&self) -> MutexGuard<'_, Parsers> {
+        self.parsers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The first thing that it should not have said to a terminal, so that the end does not fail for it.
-    pub fn take_offence(&self) -> Option<String> {
-        self.heard().allowed.take_offence()
+    /// Takes the first allow-list violation, so that it does not fail the test on drop.
+    pub fn take_violation(&self) -> Option<String> {
+        self.parsers().allow_list.take_violation()
     }
 
-    /// What the terminal shows.
+    /// Returns the text on the screen.
     pub fn picture(&self) -> String {
-        self.heard().screen.screen().contents()
+        self.parsers().screen.screen().contents()
     }
 
-    /// Whether the program's own screen is shown, rather than the shell's.
+    /// Returns whether the alternate screen is active.
     pub fn is_taken(&self) -> bool {
-        self.heard().screen.screen().alternate_screen()
+        self.parsers().screen.screen().alternate_screen()
     }
 
-    /// Whether anything has a colour of its own.
+    /// Returns whether any cell has a foreground color other than the default.
     pub fn is_coloured(&self) -> bool {
-        let heard = self.heard();
-        let screen = heard.screen.screen();
+        let parsers = self.parsers();
+        let screen = parsers.screen.screen();
         let (rows, columns) = screen.size();
         let cells = (0..rows.get()).flat_map(|row| (0..columns.get()).map(move |column| (row, column)));
         cells.filter_map(|(row, column)| screen.cell(row, column)).any(|cell| cell.fgcolor() != vt100::Color::Default)
     }
 
-    /// Answers what the program asks at its start.
+    /// Waits for the program's terminal queries, and replies with `answers`.
     pub fn answer(&mut self, answers: &str) {
-        self.until("asked", |_| self.heard().allowed.asked);
+        self.until("the terminal queries", |_| self.parsers().allow_list.sent_queries);
         self.press(answers);
     }
 
-    /// From now on it may copy.
+    /// Allows the program to set the clipboard.
     pub fn let_copy(&self) {
-        self.heard().allowed.may_copy = true;
+        self.parsers().allow_list.may_copy = true;
     }
 
-    /// What it copied last.
+    /// Returns the text that the program last copied to the clipboard.
     pub fn copied(&self) -> Option<String> {
-        let bytes = raft_tui::util::codec::from_base64(self.heard().allowed.copied.as_ref()?).expect("it is base64");
-        Some(String::from_utf8(bytes).expect("it is text"))
+        let bytes = raft_tui::util::codec::from_base64(self.parsers().allow_list.copied.as_ref()?)
+            .expect("the clipboard text should be base64");
+        Some(String::from_utf8(bytes).expect("the output should be UTF-8"))
     }
 
-    /// How many frames it was to show at once.
+    /// Returns the number of frames that were drawn with synchronized output.
     pub fn whole_frames(&self) -> usize {
-        self.heard().allowed.frames
+        self.parsers().allow_list.frames
     }
 
-    /// The background of the first cell, which is in the top line.
+    /// Returns the background color of the top left cell.
     pub fn background(&self) -> vt100::Color {
-        self.heard().screen.screen().cell(0, 0).map_or(vt100::Color::Default, vt100::Cell::bgcolor)
+        self.parsers().screen.screen().cell(0, 0).map_or(vt100::Color::Default, vt100::Cell::bgcolor)
     }
 
     pub fn is_cursor_hidden(&self) -> bool {
-        self.heard().screen.screen().hide_cursor()
+        self.parsers().screen.screen().hide_cursor()
     }
 
     pub fn press(&mut self, keys: &str) {
-        let terminal = self.keys.as_mut().expect("it is there");
-        terminal.write_all(keys.as_bytes()).and_then(|()| terminal.flush()).expect("it can be typed on");
+        let terminal = self.keys.as_mut().expect("the terminal should be open");
+        terminal.write_all(keys.as_bytes()).and_then(|()| terminal.flush()).expect("the terminal should be writable");
     }
 
     pub fn resize(&mut self, columns: u16, rows: u16) {
-        self.master.as_ref().expect("it is there").resize(size(columns, rows)).expect("it can be resized");
-        let wide = |length| NonZeroU16::new(length).expect("a terminal has cells");
-        self.heard().screen.screen_mut().set_size(wide(rows), wide(columns));
+        self.master
+            .as_ref()
+            .expect("the terminal should be open")
+            .resize(size(columns, rows))
+            .expect("the resize should succeed");
+        let non_zero = |length| NonZeroU16::new(length).expect("the size should not be zero");
+        self.parsers().screen.screen_mut().set_size(non_zero(rows), non_zero(columns));
     }
 
-    /// Waits until the picture is like that.
-    pub fn until(&self, what: &str, like: impl Fn(&str) -> bool) {
-        eventually!(like(&self.picture()), "never {what}:\n{}", self.picture());
+    /// Waits until the screen's text satisfies `condition`.
+    pub fn until(&self, what: &str, condition: impl Fn(&str) -> bool) {
+        eventually!(condition(&self.picture()), "waiting for {what}:\n{}", self.picture());
     }
 
-    /// Waits until these words are shown.
-    pub fn until_shown(&self, words: &str) {
-        self.until(&format!("showed `{words}`"), |picture| picture.contains(words));
+    /// Waits until the screen contains `text`.
+    pub fn until_shown(&self, text: &str) {
+        self.until(&format!("`{text}`"), |screen| screen.contains(text));
     }
 
-    /// Waits until the program's own screen is gone.
+    /// Waits until the program leaves the alternate screen.
     pub fn until_left(&self) {
-        self.until("left its screen", |_| !self.is_taken());
+        self.until("the normal screen", |_| !self.is_taken());
     }
 
-    /// How the program ended, if it has.
+    /// Returns the exit status, or `None` if the program is still running.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("it can be asked")
+        self.child.try_wait().expect("the process status should be available")
     }
 
-    /// The terminal is closed under the program.
+    /// Closes the terminal while the program is still running.
     pub fn close(&mut self) {
         self.closed.store(true, Ordering::SeqCst);
         self.keys = None;
@@ -228,16 +235,16 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         let ended = Instant::now();
         let closed = self.closed.load(Ordering::SeqCst);
-        while !closed && !self.reader.is_finished() && ended.elapsed() < READ_WITHIN {
+        while !closed && !self.reader.is_finished() && ended.elapsed() < DRAIN_TIMEOUT {
             std::thread::sleep(Duration::from_millis(5));
         }
         if !std::thread::panicking() {
-            assert_eq!(self.take_offence(), None, "this is not for a terminal");
+            assert_eq!(self.take_violation(), None, "the program wrote forbidden bytes to the terminal");
         }
     }
 }

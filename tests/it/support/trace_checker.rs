@@ -1,19 +1,19 @@
-//! A stranger's judge of traces, written from `docs/reference/formats.md` alone.
+//! An independent trace checker that is based only on `docs/reference/formats.md`.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// What is known of a node in the middle of its trace.
+/// The state of one node, reconstructed from the trace so far.
 #[derive(Debug, Default)]
 struct Node {
     seq: u64,
     alive: bool,
     term: u64,
-    /// The newest that any line told, durable or not.
+    /// The highest term in any of the node's events, even if that term is not durable yet.
     newest_term: u64,
     vote: Option<(u64, String)>,
-    /// Term and hash by index.
+    /// The term and hash of each log entry, by index.
     log: BTreeMap<u64, (u64, String)>,
     first: u64,
     durable: u64,
@@ -21,49 +21,50 @@ struct Node {
     applied: u64,
 }
 
-/// Reads a trace as a stranger would, with nothing but `docs/reference/formats.md`.
+/// Checks a trace line by line, and panics at the first violation of Raft's rules.
 #[derive(Debug, Default)]
 pub struct Checker {
     voters: usize,
     nodes: BTreeMap<String, Node>,
     pub leaders: BTreeMap<u64, String>,
-    /// By index: what any node applied there.
+    /// The term and hash of the entry that was first applied at each index, on any node.
     applied: BTreeMap<u64, (u64, String)>,
-    /// Lines of each kind.
+    /// The number of events of each kind.
     pub counts: BTreeMap<String, u64>,
-    /// Messages by id.
+    /// All sent messages, by message id.
     pub sent: BTreeMap<String, Value>,
 }
 
 impl Checker {
-    /// For a cluster of so many.
+    /// Creates a checker for a cluster with the given number of voters.
     pub fn of(voters: usize) -> Self {
         Self { voters, ..Self::default() }
     }
 
-    /// The next line.
+    /// Checks the next line of the trace.
     pub fn line(&mut self, text: &str) {
         let line = Line { text, fields: serde_json::from_str(text).unwrap_or_else(|error| panic!("{text}: {error}")) };
-        let (id, ev) = (line.word("node").expect("who"), line.word("ev").expect("what"));
+        let id = line.string("node").expect("the field should be a string");
+        let event = line.string("ev").expect("the field should be a string");
         let node = self.nodes.entry(id.clone()).or_default();
-        *self.counts.entry(ev.clone()).or_default() += 1;
+        *self.counts.entry(event.clone()).or_default() += 1;
         assert_eq!(line.number("seq"), node.seq + 1, "{text}");
         node.seq += 1;
-        assert_eq!(node.alive, ev != "boot", "{text}");
+        assert_eq!(node.alive, event != "boot", "{text}");
         node.newest_term = node.newest_term.max(line.fields["term"].as_u64().unwrap_or(0));
-        match ev.as_str() {
+        match event.as_str() {
             "leader" => {
                 let term = line.number("term");
                 let other = self.leaders.insert(term, id.clone());
-                assert!(other.is_none(), "{text}: {other:?} led it too");
-                assert_eq!(line.fields["voters"].as_array().expect("voters").len(), self.voters);
-                assert_eq!(node.vote, Some((term, id)), "{text}: its own vote is durable");
+                assert!(other.is_none(), "{text}: {other:?} also led this term");
+                assert_eq!(line.fields["voters"].as_array().expect("the field should be an array").len(), self.voters);
+                assert_eq!(node.vote, Some((term, id)), "{text}: the leader's vote should be durable");
                 for (index, applied) in self.applied.range(node.first..) {
-                    assert_eq!(node.log.get(index), Some(applied), "{text}: a leader has what was applied");
+                    assert_eq!(node.log.get(index), Some(applied), "{text}: the leader lacks an applied entry");
                 }
             }
             "apply" => {
-                node.applies(&line);
+                node.on_apply(&line);
                 let entry = line.entry();
                 assert_eq!(*self.applied.entry(node.applied).or_insert_with(|| entry.clone()), entry, "{text}");
             }
@@ -74,13 +75,13 @@ impl Checker {
                     let is_late = message["term"].as_u64() < Some(node.newest_term);
                     assert!(is_late || promised <= node.durable, "{text}: {node:?}");
                 }
-                self.sent.insert(message["id"].as_str().expect("an id").to_owned(), message);
+                self.sent.insert(message["id"].as_str().expect("the field should be a string").to_owned(), message);
             }
             "recv" => {}
-            "boot" => node.boots(&line),
-            "vote" | "term" | "step_down" => node.changes_term(&ev, &line),
+            "boot" => node.on_boot(&line),
+            "vote" | "term" | "step_down" => node.on_term_change(&event, &line),
             "crash" | "stop" => node.alive = false,
-            _ => node.changes_log(&ev, &line),
+            _ => node.on_log_change(&event, &line),
         }
     }
 }
@@ -92,7 +93,7 @@ struct Line<'a> {
 }
 
 impl Line<'_> {
-    fn word(&self, name: &str) -> Option<String> {
+    fn string(&self, name: &str) -> Option<String> {
         self.fields[name].as_str().map(str::to_owned)
     }
 
@@ -100,55 +101,67 @@ impl Line<'_> {
         self.fields[name].as_u64().unwrap_or_else(|| panic!("{name} in {}", self.text))
     }
 
-    /// Term and hash.
+    /// Returns the term and hash of the log entry that this line describes.
     fn entry(&self) -> (u64, String) {
-        (self.number("et"), self.word("h").expect("a hash"))
+        (self.number("et"), self.string("h").expect("the field should be a string"))
     }
 }
 
 impl Node {
-    fn boots(&mut self, line: &Line<'_>) {
-        let (text, term, last) = (line.text, line.number("term"), line.number("last"));
-        let vote = line.word("vote").map(|vote| (term, vote));
+    fn on_boot(&mut self, line: &Line<'_>) {
+        let text = line.text;
+        let term = line.number("term");
+        let last = line.number("last");
+        let vote = line.string("vote").map(|vote| (term, vote));
         assert!(self.vote.is_none() || term > self.term || vote == self.vote, "{text}: {self:?}");
         assert!(last >= self.durable && term >= self.term, "{text}: {self:?}");
         self.log.retain(|index, _| *index <= last);
         let snap = line.fields["snap"][0].as_u64().unwrap_or(0);
         assert_eq!(line.number("commit"), snap, "{text}");
-        (self.alive, self.term, self.vote) = (true, term, vote);
-        (self.first, self.durable, self.commit, self.applied) = (line.number("first"), last, snap, snap);
-        for run in line.fields["terms"].as_array().expect("runs") {
-            let (index, term) = (run[0].as_u64().expect("index"), run[1].as_u64().expect("term"));
+        self.alive = true;
+        self.term = term;
+        self.vote = vote;
+        self.first = line.number("first");
+        self.durable = last;
+        self.commit = snap;
+        self.applied = snap;
+        for run in line.fields["terms"].as_array().expect("the field should be an array") {
+            let index = run[0].as_u64().expect("the field should be a number");
+            let term = run[1].as_u64().expect("the field should be a number");
             assert!(self.log.get(&index).is_none_or(|(known, _)| *known == term), "{text}: {self:?}");
         }
     }
 
-    fn changes_term(&mut self, ev: &str, line: &Line<'_>) {
-        let (text, term) = (line.text, line.number("term"));
-        match ev {
+    fn on_term_change(&mut self, event: &str, line: &Line<'_>) {
+        let text = line.text;
+        let term = line.number("term");
+        match event {
             "vote" => {
-                assert!(term > self.term || term == self.term && self.vote.is_none(), "{text}: {self:?}");
-                (self.term, self.vote) = (term, Some((term, line.word("for").expect("for whom"))));
+                assert!(term > self.term || (term == self.term && self.vote.is_none()), "{text}: {self:?}");
+                self.term = term;
+                self.vote = Some((term, line.string("for").expect("the field should be a string")));
             }
             "term" => {
                 assert!(term > self.term, "{text}: {self:?}");
-                (self.term, self.vote) = (term, None);
+                self.term = term;
+                self.vote = None;
             }
             _ => assert!(term >= self.term, "{text}: {self:?}"),
         }
     }
 
-    fn applies(&mut self, line: &Line<'_>) {
-        let (text, index) = (line.text, line.number("i"));
+    fn on_apply(&mut self, line: &Line<'_>) {
+        let text = line.text;
+        let index = line.number("i");
         assert_eq!(index, self.applied + 1, "{text}");
         assert!(index <= self.commit && index <= self.durable, "{text}: {self:?}");
         assert_eq!(self.log.get(&index), Some(&line.entry()), "{text}");
         self.applied = index;
     }
 
-    fn changes_log(&mut self, ev: &str, line: &Line<'_>) {
+    fn on_log_change(&mut self, event: &str, line: &Line<'_>) {
         let text = line.text;
-        if ev == "truncate" {
+        if event == "truncate" {
             let from = line.number("from");
             assert!(from > self.commit, "{text}: {self:?}");
             self.log.split_off(&from);
@@ -156,7 +169,7 @@ impl Node {
             return;
         }
         let index = line.number("i");
-        match ev {
+        match event {
             "append" => {
                 let last = self.log.last_key_value().map_or(self.first - 1, |(index, _)| *index);
                 assert_eq!(index, last.max(self.first - 1) + 1, "{text}: {self:?}");
@@ -173,7 +186,10 @@ impl Node {
             "snapshot" => {
                 if line.fields["installed"] == true {
                     self.log.clear();
-                    (self.first, self.durable, self.commit, self.applied) = (index + 1, index, index, index);
+                    self.first = index + 1;
+                    self.durable = index;
+                    self.commit = index;
+                    self.applied = index;
                 }
                 assert!(index <= self.applied, "{text}: {self:?}");
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Long enough for a machine that is slow and busy.
+/// The timeout of every wait. It is long enough for a slow and busy machine.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Paces the attempts of one wait. It follows tokio's clock, so it also works in paused time.
@@ -72,7 +72,7 @@ pub async fn retry_async<T, E: Display>(mut attempt: impl AsyncFnMut() -> Result
     }
 }
 
-/// What [`until`] can wait for: `true`, or `Some` value.
+/// A polling result that [`until`] can wait for. `true` and `Some` count as ready.
 pub trait Readiness {
     type Value;
     fn ready(self) -> Option<Self::Value>;

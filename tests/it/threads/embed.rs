@@ -1,4 +1,4 @@
-//! The library's interface, used as a program of its own would use it.
+//! Tests the library's public API from the point of view of an application.
 
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use raft_tui::{Client, Cluster, NodeError, NotificationKind, OperationError, Server, SubmitError};
@@ -13,43 +13,44 @@ fn set(key: &str, value: &str) -> Vec<u8> {
 
 async fn get(client: &Client, key: &str) -> KvReply {
     let query = KvQuery::Get { key: key.to_owned().into() }.encode();
-    KvReply::decode(&client.read(query).await.expect("a majority runs")).expect("it is a reply")
+    KvReply::decode(&client.read(query).await.expect("the read should succeed")).expect("the reply should decode")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_tasks_submit_while_the_leader_crashes() {
-    let cluster = Cluster::builder().nodes(3).in_memory().client_timeout(TIMEOUT).start().await.expect("it starts");
+async fn concurrent_writes_survive_leader_crash() {
+    let cluster =
+        Cluster::builder().nodes(3).in_memory().client_timeout(TIMEOUT).start().await.expect("startup should succeed");
     let mut tasks = tokio::task::JoinSet::new();
     for number in 0..20 {
         let client = cluster.client();
         tasks.spawn(async move { (number, client.submit(set(&format!("k{number}"), "v")).await) });
     }
-    let leader = cluster.wait_for_leader(TIMEOUT).await.expect("a leader");
-    cluster.crash(leader).await.expect("it crashes");
-    while let Some(done) = tasks.join_next().await {
-        let (number, submitted) = done.expect("no task panics");
-        submitted.expect("it is sent again until it is answered");
+    let leader = cluster.wait_for_leader(TIMEOUT).await.expect("there should be a leader");
+    cluster.crash(leader).await.expect("the node should crash");
+    while let Some(joined) = tasks.join_next().await {
+        let (number, submitted) = joined.expect("the task should not panic");
+        submitted.expect("the write should succeed");
         let read = get(&cluster.client(), &format!("k{number}")).await;
-        assert_eq!(read, KvReply::Value(Some("v".into())), "k{number} was acknowledged");
+        assert_eq!(read, KvReply::Value(Some("v".into())), "k{number} should not be lost");
     }
-    assert_ne!(cluster.wait_for_leader(TIMEOUT).await.expect("a leader"), leader);
-    cluster.restart(leader).await.expect("it restarts");
-    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("it catches up");
-    cluster.shut_down().await.expect("all stop");
+    assert_ne!(cluster.wait_for_leader(TIMEOUT).await.expect("there should be a leader"), leader);
+    cluster.restart(leader).await.expect("the node should restart");
+    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("the nodes should converge");
+    cluster.shut_down().await.expect("the cluster should shut down");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_partition_is_seen_and_healed() {
-    let cluster = Cluster::builder().in_memory().client_timeout(TIMEOUT).start().await.expect("it starts");
+async fn partition_elects_new_leader_and_cluster_converges_after_heal() {
+    let cluster = Cluster::builder().in_memory().client_timeout(TIMEOUT).start().await.expect("startup should succeed");
     let client = cluster.client();
     let mut events = cluster.events();
-    let old = cluster.wait_for_leader(TIMEOUT).await.expect("a leader");
+    let old = cluster.wait_for_leader(TIMEOUT).await.expect("there should be a leader");
     let others: Vec<_> = (1..=3).filter(|node| *node != old).collect();
-    cluster.partition(&[&[old], &others]).await.expect("it is cut off");
+    cluster.partition(&[&[old], &others]).await.expect("the partition should be injected");
     let elected = async {
         loop {
-            let event = events.next().await.expect("the cluster runs");
-            // News of the first election may still be under way.
+            let event = events.next().await.expect("the cluster should be running");
+            // Skip the notification of the first election, which may arrive late.
             if let NotificationKind::Elected { node, .. } = event.kind
                 && node != old
             {
@@ -58,59 +59,60 @@ async fn a_partition_is_seen_and_healed() {
             }
         }
     };
-    let new = tokio::time::timeout(TIMEOUT, elected).await.expect("the majority elects");
+    let new = tokio::time::timeout(TIMEOUT, elected).await.expect("the majority should elect a leader");
     assert!(others.contains(&new));
-    client.submit(set("a", "1")).await.expect("the majority commits");
-    cluster.heal().await.expect("it is healed");
-    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("it catches up");
+    client.submit(set("a", "1")).await.expect("the write should succeed");
+    cluster.heal().await.expect("the partition should heal");
+    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("the nodes should converge");
     let refused = cluster.crash(9).await.expect_err("there is no node 9");
     assert!(matches!(refused, OperationError::Refused(_)), "{refused:?}");
-    cluster.shut_down().await.expect("all stop");
+    cluster.shut_down().await.expect("the cluster should shut down");
     assert!(matches!(client.submit(set("a", "2")).await, Err(SubmitError::NotApplied(_))));
     assert!(client.read("").await.is_err());
     while events.next().await.is_some() {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_runs_any_machine_and_clients_find_it() {
-    let folder = tempfile::tempdir().expect("a folder");
+async fn server_with_custom_state_machine_serves_clients() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
     let ports = free_ports(2);
     let builder = Server::builder()
         .id(1)
         .peers([(1, format!("127.0.0.1:{}", ports[0]))])
         .control(format!("127.0.0.1:{}", ports[1]))
-        .data_dir(folder.path().join("n1"))
+        .data_dir(dir.path().join("n1"))
         .machine(Ledger::default);
-    let new = builder.clone().start().await.err().expect("nobody said that it is new");
-    assert!(matches!(&new, NodeError::Settings(why) if why.contains("bootstrap()")), "{new}");
-    let server = builder.bootstrap(true).start().await.expect("it starts");
+    let new = builder.clone().start().await.err().expect("a new node should need bootstrap()");
+    assert!(matches!(&new, NodeError::Settings(message) if message.contains("bootstrap()")), "{new}");
+    let server = builder.bootstrap(true).start().await.expect("startup should succeed");
     let control = server.control_address().to_string();
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let running = tokio::spawn(server.run_until(async {
         let _ = stopped.await;
     }));
-    let client = Client::builder([control]).client_timeout(TIMEOUT).connect().await.expect("it answers");
-    let applied = client.submit(40_i64.to_le_bytes().to_vec()).await.expect("it elects itself");
+    let client =
+        Client::builder([control]).client_timeout(TIMEOUT).connect().await.expect("the connection should succeed");
+    let applied = client.submit(40_i64.to_le_bytes().to_vec()).await.expect("the write should succeed");
     assert_eq!(applied.reply, 1_u64.to_le_bytes().to_vec());
-    assert_eq!(client.read("").await.expect("it reads"), 40_i64.to_le_bytes().to_vec());
-    assert_eq!(client.read_stale("").await.expect("it reads"), 40_i64.to_le_bytes().to_vec());
-    stop.send(()).expect("it runs");
-    running.await.expect("it does not panic").expect("it stops cleanly");
+    assert_eq!(client.read("").await.expect("the read should succeed"), 40_i64.to_le_bytes().to_vec());
+    assert_eq!(client.read_stale("").await.expect("the read should succeed"), 40_i64.to_le_bytes().to_vec());
+    stop.send(()).expect("the server should be running");
+    running.await.expect("the task should not panic").expect("the server should stop cleanly");
 }
 
 #[tokio::test]
-async fn settings_that_cannot_work_are_refused_with_what_to_try() {
-    let wrong = |error: Option<NodeError>, words: &str| {
-        let error = error.expect("it is refused");
-        assert!(matches!(error, NodeError::Settings(_)) && error.to_string().contains(words), "{error}");
-        assert!(!error.to_string().contains("--"), "a library has no flags: {error}");
+async fn invalid_settings_are_refused_with_builder_method_hints() {
+    let assert_refused = |error: Option<NodeError>, expected: &str| {
+        let error = error.expect("the settings should be refused");
+        assert!(matches!(error, NodeError::Settings(_)) && error.to_string().contains(expected), "{error}");
+        assert!(!error.to_string().contains("--"), "library errors should not mention flags: {error}");
     };
-    wrong(Cluster::builder().nodes(26).start().await.err(), "1 to 25");
-    wrong(Server::builder().start().await.err(), "id()");
-    wrong(Server::builder().id(1).start().await.err(), "peers()");
+    assert_refused(Cluster::builder().nodes(26).start().await.err(), "1 to 25");
+    assert_refused(Server::builder().start().await.err(), "id()");
+    assert_refused(Server::builder().id(1).start().await.err(), "peers()");
     let server = || Server::builder().id(1).data_dir("never-made");
-    wrong(server().peers([(2, "127.0.0.1:1")]).listen("127.0.0.1:1").start().await.err(), "peers()");
-    wrong(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
-    wrong(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
+    assert_refused(server().peers([(2, "127.0.0.1:1")]).listen("127.0.0.1:1").start().await.err(), "peers()");
+    assert_refused(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
+    assert_refused(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
     assert!(Client::connect(["127.0.0.1:1"]).await.is_err());
 }

@@ -1,4 +1,4 @@
-//! Every file that a command reads: its limit, its encodings, and `-`.
+//! Tests size limits, encodings and `-` for every file that a command reads.
 
 use raft_tui::cli::export::story;
 use raft_tui::drill::file as drill;
@@ -11,7 +11,8 @@ use raft_tui::util::units::{self, exact_duration, exact_size, grouped};
 use super::{NODE, NODE_TOML, with_recording};
 use crate::support::shell::Shell;
 
-/// A command that reads `@`, a valid sample, and the limit.
+/// Each row has a command in which `@` stands for the input file, a valid sample, and the size
+/// limit.
 const WHOLE_FILES: &[(&str, &str, InputLimit)] = &[
     ("drill check @", "drill", input::SETTINGS),
     ("scene show @", "scene", input::SETTINGS),
@@ -42,7 +43,7 @@ fn line(command: &str, file: &str) -> String {
 }
 
 #[test]
-fn every_file_means_the_same_in_each_encoding_and_through_a_pipe() {
+fn input_files_parse_equally_in_all_encodings_and_from_stdin() {
     let shell = with_samples();
     for (command, sample, _) in WHOLE_FILES {
         let text = shell.read(sample);
@@ -77,8 +78,8 @@ fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
         file.set_len(8 << 30).unwrap();
     }
     let refused = |line: &str, name: &str, limit: InputLimit| {
-        let ran = shell.run(&format!("ulimit -d 400000 -t 30; TOKIO_WORKER_THREADS=2 {line}"));
-        assert!((1..100).contains(&ran.code) && ran.has(&[name, &exact_size(limit.bytes)]), "{line}: {ran:?}");
+        let output = shell.run(&format!("ulimit -d 400000 -t 30; TOKIO_WORKER_THREADS=2 {line}"));
+        assert!((1..100).contains(&output.code) && output.has(&[name, &exact_size(limit.bytes)]), "{line}: {output:?}");
     };
     let others = [
         ("drill run @", input::SETTINGS),
@@ -107,7 +108,7 @@ fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
 }
 
 #[test]
-fn streams_of_lines_skip_blank_ones_and_name_a_wrong_encoding() {
+fn line_input_skips_blank_lines_and_reports_wrong_encoding() {
     let shell = with_recording();
     assert_eq!(shell.ok("sed G trace | raft-tui trace check -"), shell.ok("raft-tui trace check trace"));
     for (command, code) in [
@@ -123,7 +124,7 @@ fn streams_of_lines_skip_blank_ones_and_name_a_wrong_encoding() {
 }
 
 #[test]
-fn a_replay_prints_all_events_of_a_long_recording() {
+fn replay_prints_all_events_of_long_recording() {
     let shell = Shell::new();
     let event = |term| format!("{{\"ev\":\"leader\",\"node\":\"n1\",\"at_us\":{term},\"term\":{term}}}\n");
     shell.write("long", (1..=4_500).map(event).collect::<String>());
@@ -131,10 +132,11 @@ fn a_replay_prints_all_events_of_a_long_recording() {
 }
 
 #[test]
-fn the_documented_limits_are_those_of_the_code() {
+fn documented_limits_match_code() {
     let files =
         [input::SETTINGS, input::CREDENTIALS, input::SCRIPT, input::RECORDING, input::COMMAND_LINE, input::TRACE_LINE];
-    let (size, count) = (|bytes: usize| exact_size(bytes as u64), |count: usize| grouped(count as u64));
+    let size = |bytes: usize| exact_size(bytes as u64);
+    let count = |count: usize| grouped(count as u64);
     let others = [
         ("lines of a script", count(raft_tui::cli::headless::ctl::SCRIPT_LINES_MAX)),
         ("tokens in a file", count(tokens::TOKENS_MAX)),
@@ -166,7 +168,7 @@ fn the_documented_limits_are_those_of_the_code() {
 }
 
 #[test]
-fn printed_times_sizes_and_rates_are_read_back() {
+fn formatted_times_sizes_and_rates_round_trip() {
     for us in [250_000, 1_500_000, 185_000_000, 7_440_000_000] {
         for print in [units::duration, exact_duration, units::latency, units::clock] {
             assert_eq!(values::duration(&print(us)), Ok(us), "{}", print(us));
@@ -188,9 +190,9 @@ fn printed_times_sizes_and_rates_are_read_back() {
 fn values_may_begin_with_a_hyphen() {
     let shell = Shell::new();
     for value in ["-5", "-x", "-old", "--verbose", "-", "---"] {
-        let ran =
+        let output =
             shell.expect(&format!("raft-tui ctl submit SET k {value} -ojson --arm '- test' --endpoints lab:1"), 0, &[]);
-        assert_eq!(ran.json()["command"], format!("submit SET k {value}"));
+        assert_eq!(output.json()["command"], format!("submit SET k {value}"));
     }
     assert_eq!(shell.ok("raft-tui submit INCR hits -5 --endpoints lab:1"), "-5\n");
     shell.expect("raft-tui submit SET k --help --endpoints lab:1", 64, &["`--`"]);

@@ -1,4 +1,4 @@
-//! Behavior that all commands share, each kind tested as a table: pipes, inputs, outputs and settings.
+//! Table-driven tests of the behavior that all commands share: pipes, inputs, outputs and settings.
 
 mod inputs;
 mod outputs;
@@ -12,7 +12,7 @@ use crate::support::shell::Shell;
 const NODE: &str = "node --id 1 --listen 127.0.0.1:0 --control 127.0.0.1:0 --peers 1=127.0.0.1:1 --bootstrap";
 const NODE_TOML: &str = "id = 1\nlisten = \"127.0.0.1:0\"\ncontrol = \"127.0.0.1:0\"\npeers = \"1=127.0.0.1:1\"\n";
 
-/// A directory with a trace `trace` and a recording `run.rtd`.
+/// Returns a shell whose directory contains the trace `trace` and the recording `run.rtd`.
 fn with_recording() -> Shell {
     let shell = Shell::new();
     shell.ok("raft-tui sim --nodes 3 --events 100 --profile quiet --trace trace; head -60 trace | raft-tui replay --trace - --save run.rtd");

@@ -1,4 +1,5 @@
-//! Every file that a command writes: checked first, never destructive, and `-`.
+//! Tests that commands validate output paths first, never overwrite unrelated files, and accept
+//! `-`.
 
 use clap::CommandFactory as _;
 use raft_tui::cli::{Arguments, paths};
@@ -6,7 +7,8 @@ use raft_tui::cli::{Arguments, paths};
 use super::{NODE, with_recording};
 use crate::support::shell::Shell;
 
-/// A command that writes `@`, and how its output starts.
+/// Each row has a command in which `@` stands for the output file, and the expected start of that
+/// file.
 const OUTPUTS: &[(&str, &str)] = &[
     ("export run.rtd --html @", "<!doctype"),
     ("export run.rtd --md @", "# "),
@@ -35,7 +37,7 @@ fn every_path_argument_has_a_role() {
 }
 
 #[test]
-fn an_output_goes_to_standard_output_a_pipe_a_link_or_its_earlier_version() {
+fn output_can_be_stdout_fifo_symlink_or_previous_output() {
     let shell = with_recording();
     shell.ok("mkfifo fifo; ln -s target link");
     for (command, start) in OUTPUTS {
@@ -55,7 +57,7 @@ fn an_output_goes_to_standard_output_a_pipe_a_link_or_its_earlier_version() {
 }
 
 #[test]
-fn a_bad_destination_is_refused_before_the_work() {
+fn invalid_output_path_is_refused_before_any_work() {
     let shell = with_recording();
     shell.write("mine", "my notes\n");
     shell.write("report/junit.xml", "<testsuite name=\"another tool\"/>");
@@ -68,10 +70,10 @@ fn a_bad_destination_is_refused_before_the_work() {
         &node,
     ];
     for command in OUTPUTS.iter().map(|(command, _)| *command).chain(files_only) {
-        for (file, code, why) in
+        for (file, code, reason) in
             [("missing/x", 74, "missing does not exist"), ("report", 74, "is a directory"), ("mine", 73, "exists")]
         {
-            shell.expect(&format!("raft-tui {}", command.replace('@', file)), code, &[file, why]);
+            shell.expect(&format!("raft-tui {}", command.replace('@', file)), code, &[file, reason]);
         }
     }
     for command in files_only.into_iter().chain(["certs -o @", "man --out @", "drill run quick --report @", "-d @"]) {
@@ -96,12 +98,16 @@ fn a_bad_destination_is_refused_before_the_work() {
 
 #[test]
 #[ignore = "slow"]
-fn the_commands_that_a_drill_leaves_behind_run() {
+fn drill_rerun_command_and_exported_script_work() {
     let shell = Shell::new();
     shell.write("my drill;x.toml", "[drill]\nname = \"x\"\nhypothesis = \"y\"\nnodes = 3\n[[step]]\nfault = \"Crash Leader\"\nttl = \"0m02s\"\nexpect = [\"Leaders == 1  Within 2 s\"]\n");
-    let ran =
+    let output =
         shell.expect("raft-tui drill run 'my drill;x.toml' --simulated -n 3 --seed 1 --report out -o JSON", 0, &[]);
-    shell.expect(&format!("{} --report out", ran.json()["command"].as_str().expect("a command")), 0, &["HELD"]);
+    shell.expect(
+        &format!("{} --report out", output.json()["command"].as_str().expect("the field should be a string")),
+        0,
+        &["HELD"],
+    );
     shell.expect(
         "raft-tui export out/x.rtd --script - | raft-tui -n 3 --memory --pace real",
         0,

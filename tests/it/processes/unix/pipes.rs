@@ -1,4 +1,4 @@
-//! A reader that leaves early changes neither the work nor the verdict.
+//! Tests that closing a command's output early changes neither its effects nor its exit code.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
@@ -12,7 +12,7 @@ const BROKEN_DRILL: &str = "[drill]\nname = \"x\"\nhypothesis = \"y\"\n[[step]]\
 
 #[test]
 #[ignore = "slow"]
-fn a_closed_output_keeps_the_exit_code_and_the_files() {
+fn closed_stdout_preserves_exit_code_and_output_files() {
     let shell = with_recording();
     shell.write("broken.toml", BROKEN_DRILL);
     shell.write("script", "submit SET a 1\nsubmit SET a 2\nsubmit CAS a 1 3\n");
@@ -38,31 +38,36 @@ fn a_closed_output_keeps_the_exit_code_and_the_files() {
         ("man", 0, ""),
     ];
     for (command, code, file) in table {
-        let (_, closed) = std::io::pipe().expect("a pipe");
-        let status = shell.command(&format!("raft-tui {command} 2>&1")).stdout(closed).status().expect("it runs");
+        let (_, closed) = std::io::pipe().expect("the pipe should be created");
+        let status =
+            shell.command(&format!("raft-tui {command} 2>&1")).stdout(closed).status().expect("the command should run");
         assert_eq!((status.code(), shell.path(file).exists()), (Some(code), true), "{command}");
     }
 }
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_full_output_is_an_error_after_the_files_are_written() {
+fn full_stdout_fails_after_output_files_are_written() {
     let shell = with_recording();
     shell.expect("raft-tui export run.rtd --md a.md --svg a.svg > /dev/full", 75, &["standard output"]);
     assert!(shell.read("a.svg").ends_with("</svg>\n"));
 }
 
 #[test]
-fn a_streaming_command_ends_after_its_reader_with_nothing_to_print() {
+fn idle_streaming_command_exits_when_reader_closes() {
     let shell = Shell::new();
     shell.write("notes", "a note\n");
     let table = [("watch --endpoints lab:1", 0), ("scene notes notes", 0), ("--plain --memory -n 1 --pace real", 74)];
     for (command, code) in table {
         let spawned =
             shell.command(&format!("exec raft-tui {command}")).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child = Owned(spawned.expect("it starts"));
-        assert!(BufReader::new(child.0.stdout.take().expect("a pipe")).lines().next().is_some());
-        assert_eq!(until(command, || child.0.try_wait().expect("a child")).code(), Some(code), "{command}");
+        let mut child = Owned(spawned.expect("the process should start"));
+        assert!(BufReader::new(child.0.stdout.take().expect("the stream should be piped")).lines().next().is_some());
+        assert_eq!(
+            until(command, || child.0.try_wait().expect("the process status should be available")).code(),
+            Some(code),
+            "{command}"
+        );
     }
 }
 

@@ -1,4 +1,4 @@
-//! Certificates as openssl issues them.
+//! Tests compatibility with certificates that openssl issues.
 
 use std::time::{Duration, SystemTime};
 
@@ -22,17 +22,17 @@ fn issue(shell: &Shell, curve: &str, extensions: &str, days: u32) {
 
 #[test]
 #[ignore = "needs openssl"]
-fn a_refusal_names_what_the_certificate_lacks() {
+fn unusable_certificate_is_refused_with_reason() {
     if !require(&[Need::Program("openssl")]) {
         return;
     }
     let shell = Shell::new();
     shell.ok("raft-tui certs -o . -n 1");
-    let check = |cert: &str, key: &str, code, why: &str| {
+    let check = |cert: &str, key: &str, code, reason: &str| {
         shell.expect(
             &format!("raft-tui {NODE} --check -d data --tls-ca ca.pem --tls-cert {cert} --tls-key {key}"),
             code,
-            &[why],
+            &[reason],
         );
     };
     let table = [
@@ -43,9 +43,9 @@ fn a_refusal_names_what_the_certificate_lacks() {
         ("P-521", NAME.into(), 78, "P-384"),
         ("P-384", NAME.into(), 0, "valid"),
     ];
-    for (curve, extensions, code, why) in table {
+    for (curve, extensions, code, reason) in table {
         issue(&shell, curve, &extensions, 7);
-        check("own.pem", "own.key", code, why);
+        check("own.pem", "own.key", code, reason);
     }
     check("ca.pem", "ca.key", 78, "certificate of a CA");
     check("n1.key", "n1.key", 78, "holds a private key");
@@ -55,7 +55,7 @@ fn a_refusal_names_what_the_certificate_lacks() {
 
 #[test]
 #[ignore = "needs openssl"]
-fn warnings_start_in_the_last_quarter_of_the_lifetime() {
+fn expiry_warnings_start_in_last_quarter_of_certificate_lifetime() {
     if !require(&[Need::Program("openssl")]) {
         return;
     }
@@ -63,8 +63,8 @@ fn warnings_start_in_the_last_quarter_of_the_lifetime() {
     shell.ok("raft-tui certs -o . -n 1");
     for (days, warned_hours) in [(1, 6), (8, 48), (400, 30 * 24)] {
         issue(&shell, "P-256", NAME, days);
-        let tls =
-            Tls::load(&shell.path("ca.pem"), &shell.path("own.pem"), &shell.path("own.key")).expect("valid files");
+        let tls = Tls::load(&shell.path("ca.pem"), &shell.path("own.pem"), &shell.path("own.key"))
+            .expect("the certificates should load");
         let warnings = |hours_left| {
             tls.expiry_warnings(SystemTime::now() + Duration::from_hours(u64::from(days) * 24 - hours_left)).len()
         };

@@ -1,10 +1,10 @@
-//! Settings files belong to their users, and what `config check` accepts works.
+//! Tests how settings files are edited, resolved and validated.
 
 use super::NODE_TOML;
 use crate::support::shell::Shell;
 
 #[test]
-fn an_edit_changes_only_its_own_lines() {
+fn context_edit_preserves_other_lines_and_comments() {
     let shell = Shell::new();
     let text = "# Mine\r\ncurrent = \"b\" # for now\r\n\r\n# Ask first\r\n[contexts.b]\r\nendpoints = [ 'lab:1' ]\r\ntoken_file = \"~/t\"\r\nproduction = false\r\n\r\n[contexts.a]\r\nendpoints = [\"lab:2\"]\r\n";
     shell.write("dotfiles/contexts", text);
@@ -17,7 +17,7 @@ fn an_edit_changes_only_its_own_lines() {
 }
 
 #[test]
-fn paths_start_at_their_file_or_at_home() {
+fn settings_paths_resolve_relative_to_file_or_home() {
     let shell = Shell::new();
     shell.ok("mkdir etc cwd; for d in . etc cwd; do raft-tui token viewer v --file $d/${d/./home}.token; raft-tui theme show nord > $d/${d/./home}.toml; done");
     let files = [
@@ -28,11 +28,11 @@ fn paths_start_at_their_file_or_at_home() {
     for file in &files {
         for (path, code) in [("etc", 0), ("~/home", 0), ("cwd", 0), ("missing", 78)] {
             shell.write("etc/settings", file.replace('@', path));
-            let ran = shell.expect("cd cwd; raft-tui config check ../etc/settings", code, &[]);
-            assert_eq!(ran.has(&["warning"]), path == "cwd", "{ran:?}");
+            let output = shell.expect("cd cwd; raft-tui config check ../etc/settings", code, &[]);
+            assert_eq!(output.has(&["warning"]), path == "cwd", "{output:?}");
         }
     }
-    // A node that has been running from its working directory keeps its data.
+    // An existing data directory relative to the working directory is still used, with a warning.
     shell.write("etc/settings", files[0].replace('@', "etc"));
     shell.ok("raft-tui snapshot save - --endpoints lab:1 | raft-tui snapshot restore - -d cwd/data --cluster demo");
     shell.expect("cd cwd; raft-tui node --check --config ../etc/settings", 0, &["warning", "cwd/data"]);
@@ -41,9 +41,9 @@ fn paths_start_at_their_file_or_at_home() {
 }
 
 #[test]
-fn config_check_refuses_what_would_not_work() {
+fn config_check_rejects_unusable_settings() {
     let shell = Shell::new();
-    let node = |more: &str| format!("data-dir = \"data\"\n{NODE_TOML}{more}");
+    let node = |extra: &str| format!("data-dir = \"data\"\n{NODE_TOML}{extra}");
     let keys = |line: &str| format!("[keys]\n{line}");
     let table = [
         (keys("crash = [\"Ctrl+K\", \"F12\"]"), 0, "f"),
@@ -75,7 +75,7 @@ fn config_check_refuses_what_would_not_work() {
 }
 
 #[test]
-fn a_theme_may_shadow_its_parent_and_misspelled_colors_are_found() {
+fn theme_may_shadow_its_parent_and_misspelled_colors_are_reported() {
     let shell = Shell::new();
     shell.write(".config/raft-tui/themes/dark.toml", shell.ok("raft-tui theme show nord"));
     shell.expect("XDG_CONFIG_HOME=relative raft-tui theme check dark", 0, &[".config/raft-tui"]);
@@ -84,7 +84,7 @@ fn a_theme_may_shadow_its_parent_and_misspelled_colors_are_found() {
 }
 
 #[test]
-fn thresholds_give_the_state_that_they_are_named_after() {
+fn check_thresholds_trigger_warning_and_critical() {
     let nodes = crate::support::nodes::Nodes::start(1, &[]);
     for (flag, state) in
         [("--seen-warning", "WARNING - n1 was last seen"), ("--seen-critical", "CRITICAL - n1 was last seen")]

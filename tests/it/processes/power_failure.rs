@@ -1,7 +1,7 @@
-//! A power cut: after a SIGKILL in the middle of load, everything that was not synced is taken out of the folders.
+//! Simulates a power failure by killing the program under load and discarding all unsynced data.
 //!
-//! The trace of the system calls says how far each journal was synced. Copies of the folders, with their journals cut
-//! there, must hold everything that was acknowledged, and no node may find that it promised more than it has.
+//! A system call trace shows how much of each journal was synced. After the journals are truncated
+//! to that length, no acknowledged write may be missing, and no node may be quarantined.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -14,25 +14,25 @@ use crate::support::program::{Acknowledged, Program};
 use crate::support::require::{Need, require};
 use crate::support::syncs::{CALLS, synced_lengths};
 
-/// Acknowledged writes before the power goes.
+/// The number of acknowledged writes before each power failure.
 const WRITES: u64 = 300;
-/// How often it goes.
-const CUTS: usize = 3;
+/// The number of power failures.
+const POWER_FAILURES: usize = 3;
 
 #[test]
 #[ignore = "needs strace"]
-fn nothing_acknowledged_is_missing_when_unsynced_bytes_are() {
+fn acknowledged_writes_survive_loss_of_unsynced_data() {
     if !require(&[Need::Strace]) {
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    let log = folder.path().join("power.log");
-    let mut data = folder.path().join("data-0");
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let log = dir.path().join("power.log");
+    let mut data = dir.path().join("data-0");
     let mut acknowledged = Acknowledged::default();
     let mut next = 0;
-    for cut in 1..=CUTS {
+    for cut in 1..=POWER_FAILURES {
         let before = journals(&data);
-        let trace = folder.path().join(format!("trace-{cut}"));
+        let trace = dir.path().join(format!("trace-{cut}"));
         let mut program = Program::spawn(
             Command::new("strace")
                 .args(["-f", "-y", "-qq", "-e", &format!("trace={CALLS}"), "-o"])
@@ -52,20 +52,20 @@ fn nothing_acknowledged_is_missing_when_unsynced_bytes_are() {
                 assert!(program.write(&format!("submit SET k{} {next}", next % 20)));
                 next += 1;
             }
-            let answer = program.answer().expect("it lives");
+            let answer = program.answer().expect("the program should answer");
             answered += 1;
             acknowledged.note(&answer);
         }
         kill_traced(&mut program);
-        // What had been answered before the kill and not read yet counts too.
+        // Also record the acknowledgements that were still in the pipe when the program was killed.
         while let Some(answer) = program.answer() {
             acknowledged.note(&answer);
         }
         drop(program);
-        let trace = fs::read_to_string(&trace).expect("strace wrote a trace");
-        let after = folder.path().join(format!("data-{cut}"));
+        let trace = fs::read_to_string(&trace).expect("the file should be readable");
+        let after = dir.path().join(format!("data-{cut}"));
         let journals = copy_without_unsynced(&data, &after, &synced_lengths(&trace, &before));
-        assert!(journals >= 3, "each node has a journal, {journals} were found");
+        assert!(journals >= 3, "expected a journal per node, found {journals}");
         data = after;
     }
     let mut program = Program::start(&[
@@ -74,50 +74,55 @@ fn nothing_acknowledged_is_missing_when_unsynced_bytes_are() {
         "--nodes",
         "3",
         "--data-dir",
-        data.to_str().expect("a path is text"),
+        data.to_str().expect("the path should be UTF-8"),
         "--log-file",
-        log.to_str().expect("a path is text"),
+        log.to_str().expect("the path should be UTF-8"),
     ]);
     program.good("wait leader");
     acknowledged.check(&mut program, "the power cut");
     program.good("wait converged");
-    assert_eq!(program.told("quarantine"), 0, "no node promised more than it has: {:#?}", program.heard);
+    assert_eq!(program.told("quarantine"), 0, "no node should be quarantined: {:#?}", program.heard);
     assert!(program.end().success());
 }
 
-/// Kills the program behind strace; strace itself ends with it, its trace complete.
+/// Kills the program that strace runs. strace then finishes its trace and exits.
 fn kill_traced(program: &mut Program) {
     let children = format!("/proc/{0}/task/{0}/children", program.id());
-    let children = fs::read_to_string(children).expect("the system tells who is whose child");
-    let child = children.split_whitespace().next().expect("strace runs the program");
+    let children = fs::read_to_string(children).expect("the file should be readable");
+    let child = children.split_whitespace().next().expect("strace should have a child");
     let pid = child.parse().ok().and_then(Pid::from_raw).expect("the file should list process ids");
     kill_process(pid, Signal::KILL).expect("the program should be running");
 }
 
-/// Copies a data folder; of each journal only what was synced. Gives how many journals there were.
+/// Copies a data directory, keeping only the synced part of each journal. Returns the number of
+/// journals.
 fn copy_without_unsynced(from: &Path, to: &Path, synced: &BTreeMap<PathBuf, u64>) -> usize {
     // `cp` keeps the holes of sparse files.
-    let copied = Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status().expect("cp runs");
-    assert!(copied.success(), "the folder can be copied");
+    let copied =
+        Command::new("cp").args(["-a", "--sparse=always"]).arg(from).arg(to).status().expect("the command should run");
+    assert!(copied.success(), "cp should succeed");
     let copies = journals(to);
     for (journal, preallocated) in &copies {
-        let original = from.canonicalize().expect("it is there").join(journal.strip_prefix(to).expect("it lies below"));
+        let original = from
+            .canonicalize()
+            .expect("the path should exist")
+            .join(journal.strip_prefix(to).expect("the journal should be inside the copy"));
         let length = synced.get(&original).copied().unwrap_or(0);
-        let journal = OpenOptions::new().write(true).open(journal).expect("it can be cut");
-        journal.set_len(length).expect("it can be cut");
-        // A journal is preallocated; the rest of it reads as zeros.
-        journal.set_len(*preallocated).expect("it can be made as long as it was");
+        let journal = OpenOptions::new().write(true).open(journal).expect("the file should open");
+        journal.set_len(length).expect("the resize should succeed");
+        // Journals are preallocated, so pad the file with zeros to its original length.
+        journal.set_len(*preallocated).expect("the resize should succeed");
     }
     copies.len()
 }
 
-/// The journals of all nodes with their lengths.
+/// Returns the path and length of every node's journal files.
 fn journals(data: &Path) -> BTreeMap<PathBuf, u64> {
     let mut found = BTreeMap::new();
     for node in fs::read_dir(data).into_iter().flatten().flatten() {
         let files = fs::read_dir(node.path().join("db")).into_iter().flatten().flatten();
-        for file in files.filter(|file| file.path().extension().is_some_and(|ending| ending == "jnl")) {
-            found.insert(file.path(), file.metadata().expect("it is there").len());
+        for file in files.filter(|file| file.path().extension().is_some_and(|extension| extension == "jnl")) {
+            found.insert(file.path(), file.metadata().expect("the path should exist").len());
         }
     }
     found

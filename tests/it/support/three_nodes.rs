@@ -14,7 +14,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Three that have a leader, and one write.
+    /// Starts three nodes, writes the key `first`, and waits until all nodes have applied it.
     pub fn start() -> Self {
         let mut cluster = Self::still();
         for id in 1..=3 {
@@ -26,7 +26,7 @@ impl Cluster {
     }
 
     pub fn still() -> Self {
-        let root = tempfile::tempdir().expect("a folder");
+        let root = tempfile::tempdir().expect("the temp dir should be created");
         let members = three(root.path(), &[]);
         Self { root, members, running: BTreeMap::new() }
     }
@@ -36,7 +36,7 @@ impl Cluster {
     }
 
     pub fn terminate(&mut self, id: u64) {
-        self.running.remove(&id).expect("it runs").terminate();
+        self.running.remove(&id).expect("the node should be running").terminate();
     }
 
     pub fn control(&self, id: u64) -> u16 {
@@ -51,9 +51,9 @@ impl Cluster {
         write(&self.controls(), key, key);
     }
 
-    /// All have met all, and have applied what was written.
+    /// Waits until all three nodes are running and have applied the whole log.
     pub fn settled(&self) {
-        until("all have applied all", || {
+        until("all nodes to apply the log", || {
             let status = status(&self.controls());
             let last = &node(&status, 1)["log"]["last"];
             let same = |id| node(&status, id)["applied"] == *last && node(&status, id)["run_state"] == "running";
@@ -61,28 +61,29 @@ impl Cluster {
         });
     }
 
-    /// Everything that was acknowledged is there.
+    /// Asserts that each key still has the value that [`Self::write`] gave it.
     pub fn has(&self, keys: &[&str]) {
         for key in keys {
             assert_eq!(read(&self.controls(), key), *key);
         }
     }
 
-    /// Who leads, and the term.
+    /// Waits for a leader, and returns its id and term.
     pub fn stand(&self) -> (Value, Value) {
-        until("somebody leads", || {
+        until("a leader", || {
             let status = status(&self.controls());
             let cluster = &status["cluster"];
             (!cluster["leader"].is_null()).then(|| (cluster["leader"].clone(), cluster["term"].clone()))
         })
     }
 
-    /// `check` warns, in these words: once there is a leader, should the one who led be shut out.
-    pub fn is_warned(&self, words: &str) {
-        until(words, || {
+    /// Waits until `check` gives a warning that contains `text`. This may take an election, if the
+    /// previous leader was excluded.
+    pub fn is_warned(&self, text: &str) {
+        until(text, || {
             let output = ask("check", &self.controls(), &["--expect", "3"]);
-            let said = String::from_utf8_lossy(&output.stdout).into_owned();
-            (output.status.code() == Some(1) && said.contains(words)).then_some(())
+            let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+            (output.status.code() == Some(1) && stdout.contains(text)).then_some(())
         });
     }
 }

@@ -1,8 +1,9 @@
-//! One script on nodes as tasks, as child processes, and attached to `raft-tui node`s: the answers are the same line by
-//! line. Where a way of holding a cluster cannot do something, its capabilities say so, and so does the answer.
+//! Tests that one script gets the same answers from in-process nodes, child processes and an
+//! attached cluster. If a mode lacks an operation, both its capabilities and its answer must say
+//! so.
 //!
-//! Which node leads is another thing in each run: nodes are called `leader`, `one` and `two` in the script and in what is
-//! compared. Indices, terms and the time that something took are replaced by their names; nothing else is.
+//! The leader differs between runs, so the script calls the nodes `leader`, `one` and `two`.
+//! Indices, terms and durations are replaced with placeholders before answers are compared.
 
 use std::time::Instant;
 
@@ -15,8 +16,8 @@ use crate::support::processes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, retry};
 
-/// `faults:` waits until exactly these are in force; `roles` finds out which node leads. An empty line begins a new part,
-/// for which everything must be healthy again.
+/// The script that runs in every hosting mode. A `faults:` line waits until exactly the listed
+/// faults are active. An empty line starts a new part, before which the cluster is healed.
 const SCRIPT: &str = "\
 arm drill 30m one script for all
 submit SET a 1
@@ -146,8 +147,9 @@ restart leader
 
 quit";
 
-/// The same where the session starts the nodes. Who adds nodes that run elsewhere starts them first (`members.rs`).
-const MEMBERS: &str = "\
+/// A script for the modes in which the console starts new nodes itself. `members.rs` covers
+/// membership changes on attached clusters.
+const MEMBERSHIP_SCRIPT: &str = "\
 submit SET a 5
 read lease a
 member add n4 127.0.0.1:1
@@ -168,11 +170,11 @@ restart all
 wait leader timeout 20s
 arm operate 5m again";
 
-struct World {
+struct Cluster {
     name: &'static str,
     capabilities: Capabilities,
     program: Program,
-    /// Nodes that only the test can start.
+    /// The node processes of an attached cluster, which the console cannot restart.
     nodes: Option<Nodes>,
     /// The ids of `leader`, `one` and `two`.
     roles: [String; 3],
@@ -180,10 +182,10 @@ struct World {
 
 const ROLES: [&str; 3] = ["leader", "one", "two"];
 
-impl World {
+impl Cluster {
     fn all() -> [Self; 3] {
         let local = ["--nodes", "3", "--pace", "real"];
-        let world = |name, capabilities, program, nodes| Self {
+        let cluster = |name, capabilities, program, nodes| Self {
             name,
             capabilities,
             program,
@@ -194,15 +196,20 @@ impl World {
         let mut attach = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
         attach.args(["attach", "--json", &nodes.address(1), "--token-file", &nodes.token("chaos")]);
         [
-            world("tasks", in_process::CAPABILITIES, Program::start(&[&local[..], &["--memory"]].concat()), None),
-            world("processes", processes::CAPABILITIES, Program::start(&[&local[..], &["--processes"]].concat()), None),
-            world("attached", raft_tui::engine::attach::CAPABILITIES, Program::spawn(&mut attach), Some(nodes)),
+            cluster("tasks", in_process::CAPABILITIES, Program::start(&[&local[..], &["--memory"]].concat()), None),
+            cluster(
+                "processes",
+                processes::CAPABILITIES,
+                Program::start(&[&local[..], &["--processes"]].concat()),
+                None,
+            ),
+            cluster("attached", raft_tui::engine::attach::CAPABILITIES, Program::spawn(&mut attach), Some(nodes)),
         ]
     }
 
-    /// Carries a part of the script out; gives what is to be the same everywhere. When another node has become leader
-    /// meanwhile, as on a busy machine, the roles were wrong and the part begins again.
-    fn part(&mut self, part: &str) -> Vec<String> {
+    /// Runs one part of the script, and returns the normalized answers. The part is repeated if the
+    /// leader changes unexpectedly, which can happen on a busy machine.
+    fn run_part(&mut self, part: &str) -> Vec<String> {
         retry(|| {
             let before = self.settle();
             let answers = part.lines().map(|line| self.run(line)).collect();
@@ -211,26 +218,27 @@ impl World {
             if changes_leader || self.program.good("wait leader")["text"] == before {
                 return Ok(answers);
             }
-            Err(format!("{}: the leader never stays", self.name))
+            Err(format!("{}: the leader keeps changing", self.name))
         })
     }
 
-    /// Everything is well, and it is known who leads; gives that in words.
+    /// Heals the cluster, assigns the node roles, and returns the answer to `wait leader`.
     fn settle(&mut self) -> Value {
         self.program.ask("heal");
         self.program.good("wait converged");
-        let said = self.program.good("wait leader")["text"].clone();
-        let leader = said.as_str().and_then(|text| text.split(' ').next()).expect("a node is named").to_owned();
+        let answer = self.program.good("wait leader")["text"].clone();
+        let leader =
+            answer.as_str().and_then(|text| text.split(' ').next()).expect("the answer should name a node").to_owned();
         let others = ["n1", "n2", "n3"].into_iter().filter(|node| *node != leader).map(str::to_owned);
         let mut roles = vec![leader.clone()];
         roles.extend(others);
-        self.roles = roles.try_into().expect("three nodes");
-        said
+        self.roles = roles.try_into().expect("the cluster should have nodes");
+        answer
     }
 
-    /// A line of the script with ids in place of roles.
+    /// Replaces the role names in a script line with node ids.
     fn with_ids(&self, line: &str) -> String {
-        // There the word is the condition.
+        // In `wait leader`, the word `leader` is a condition rather than a node.
         if line.starts_with("wait leader") {
             return line.to_owned();
         }
@@ -241,10 +249,10 @@ impl World {
         line
     }
 
-    /// What was said with roles in place of ids, and without what differs from run to run.
-    fn comparable(&self, said: &str) -> String {
+    /// Replaces node ids with role names, and values that vary between runs with placeholders.
+    fn normalize(&self, text: &str) -> String {
         let mut words: Vec<String> = Vec::new();
-        for word in said.split(' ') {
+        for word in text.split(' ') {
             let mut named = word.to_owned();
             for (role, id) in ROLES.iter().zip(&self.roles) {
                 named = named.replace(id, role);
@@ -260,76 +268,77 @@ impl World {
             };
             words.push(word);
         }
-        // Nodes are named in the order of their ids, which says nothing about their roles.
+        // Sort lists of nodes by role, because their order by id differs between runs.
         for group in words.chunk_by_mut(|one, other| ROLES.contains(&one.as_str()) && ROLES.contains(&other.as_str())) {
             group.sort();
         }
-        let said = words.join(" ");
-        // How long ago the last write was is another thing in each world.
-        match said.split_once("writes ") {
+        let text = words.join(" ");
+        // Treat `ok` and `idle` as equal, because the time since the last write varies.
+        match text.split_once("writes ") {
             Some((before, verdict)) if verdict.starts_with("ok") || verdict.starts_with("idle") => {
                 format!("{before}writes GOOD")
             }
-            _ => said,
+            _ => text,
         }
     }
 
-    /// Carries a line out; gives what is to be the same everywhere.
+    /// Runs one script line, and returns the normalized answer.
     fn run(&mut self, line: &str) -> String {
-        if let Some(wanted) = line.strip_prefix("faults:") {
-            return self.faults(&self.with_ids(wanted.trim()));
+        if let Some(expected) = line.strip_prefix("faults:") {
+            return self.wait_for_faults(&self.with_ids(expected.trim()));
         }
-        let asked = self.with_ids(line);
-        let operation = grammar::parse(&asked).ok();
-        let mut answer = self.program.ask(&asked);
-        let began = Instant::now();
-        // On a busy machine a node may not take over in time.
+        let command = self.with_ids(line);
+        let operation = grammar::parse(&command).ok();
+        let mut answer = self.program.ask(&command);
+        let started = Instant::now();
+        // Retry leadership transfers, which may time out on a busy machine.
         while ["transfer one", "step-down"].contains(&line)
             && answer["code"] == "not_ready"
-            && began.elapsed() < TIMEOUT
+            && started.elapsed() < TIMEOUT
         {
-            answer = self.program.ask(&asked);
+            answer = self.program.ask(&command);
             if answer["text"].as_str().is_some_and(|text| text.contains("is already the leader")) {
                 return "\"done\" null one leads now".into();
             }
         }
         let text = answer["text"].as_str().unwrap_or_default();
-        if let Some(Can::No(why)) = operation.map(|operation| policy::can(&operation, &self.capabilities)) {
-            assert!(text.contains(why) && answer["code"] == "unsupported", "{}: `{asked}`: {answer}", self.name);
-            return self.cannot(line);
+        if let Some(Can::No(reason)) = operation.map(|operation| policy::can(&operation, &self.capabilities)) {
+            assert!(text.contains(reason) && answer["code"] == "unsupported", "{}: `{command}`: {answer}", self.name);
+            return self.handle_unsupported(line);
         }
-        if asked == "quit" {
+        if command == "quit" {
             return "quit".into();
         }
         let text = match text.rsplit_once(", for ") {
-            // Faults on a cluster that others use end by themselves.
+            // Remove the expiry time, which only faults on an attached cluster have.
             Some((text, rest)) if !self.capabilities.is_own && rest.ends_with(" s") => text,
             _ => text,
         };
         let text = match self.capabilities.arm {
-            Can::No(why) if line.contains("arm") => {
-                assert!(text.contains(why), "{}: `{asked}`: {answer}", self.name);
+            Can::No(reason) if line.contains("arm") => {
+                assert!(text.contains(reason), "{}: `{command}`: {answer}", self.name);
                 "armed or not"
             }
             _ if line.contains("arm") => "armed or not",
-            // On a busy machine a write may have waited, or the leader have changed.
+            // These answers vary, because a busy machine can cause extra stalls and elections.
             _ if line == "why outage" || line == "why elections" => "what was before",
-            // Something may happen meanwhile, or nothing.
+            // The events during a single step vary between runs.
             _ if line == "step" => text.split(" after ").next().unwrap_or_default(),
-            // Whoever is best prepared.
+            // Remove the node's name, because any node may become the leader.
             _ if line == "step-down" || line.starts_with("wait leader") => text.trim_start_matches(|c| c != ' '),
             _ => text,
         };
-        format!("{} {} {}", answer["kind"], answer["code"], self.comparable(text))
+        format!("{} {} {}", answer["kind"], answer["code"], self.normalize(text))
     }
 
-    /// What only the test can do where the launcher cannot: it starts nodes whose processes have ended.
-    fn cannot(&mut self, line: &str) -> String {
+    /// Handles an operation that this mode does not support. For `restart`, the test starts the
+    /// dead processes itself.
+    fn handle_unsupported(&mut self, line: &str) -> String {
         retry(|| {
-            if !line.starts_with("restart") || self.all_run() {
+            if !line.starts_with("restart") || self.all_running() {
                 return Ok(());
             }
-            let nodes = self.nodes.as_mut().expect("all others can restart");
+            let nodes = self.nodes.as_mut().expect("the cluster should be attached");
             for id in 1..=3 {
                 if !nodes.runs(id) {
                     nodes.run(id);
@@ -341,26 +350,26 @@ impl World {
         "cannot".into()
     }
 
-    /// Whether the console sees all nodes run.
-    fn all_run(&mut self) -> bool {
+    /// Returns whether the console reports all nodes as running.
+    fn all_running(&mut self) -> bool {
         let status = self.program.good("status");
         let runs = |node: &Value| node["run_state"] == "running";
         status["status"]["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(runs))
     }
 
-    /// Waits until these faults are in force, and no others.
-    fn faults(&mut self, wanted: &str) -> String {
-        let mut wanted: Vec<_> = wanted.split(" | ").filter(|text| !text.is_empty()).map(sorted).collect();
-        wanted.sort();
+    /// Waits until exactly the `expected` faults are active.
+    fn wait_for_faults(&mut self, expected: &str) -> String {
+        let mut expected: Vec<_> = expected.split(" | ").filter(|text| !text.is_empty()).map(sorted).collect();
+        expected.sort();
         retry(|| {
             let status = self.program.good("status");
             let faults = status["status"]["cluster"]["faults"].as_array().cloned().unwrap_or_default();
             let mut faults: Vec<_> = faults.iter().filter_map(|fault| fault["text"].as_str()).map(sorted).collect();
             faults.sort();
-            if faults == wanted {
+            if faults == expected {
                 return Ok("faults".into());
             }
-            Err(format!("{}: {wanted:?} never were in force: {faults:?}", self.name))
+            Err(format!("{}: expected the faults {expected:?}, found {faults:?}", self.name))
         })
     }
 }
@@ -369,7 +378,7 @@ fn has_digit(word: &str) -> bool {
     word.contains(|c: char| c.is_ascii_digit())
 }
 
-/// The parts of a fault in one order, and the two ends of a link too.
+/// Normalizes a fault description by sorting its parts and the two ends of each two-way link.
 fn sorted(text: &str) -> String {
     let part = |part: &str| {
         let word = |word: &str| match word.split_once("<>") {
@@ -384,61 +393,62 @@ fn sorted(text: &str) -> String {
 }
 
 #[test]
-fn the_script_has_every_operation() {
+fn shared_script_covers_every_operation() {
     for (usage, _) in Grammar::default().help() {
         let mut words = usage.split(' ');
-        let verb = words.next().expect("a word");
+        let verb = words.next().expect("the text should not be empty");
         let is_word = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_lowercase());
         let second = words.next().unwrap_or_default().trim_matches(['[', ']']);
         let choices: Vec<_> = second.split('|').collect();
-        // `crash NODE|leader` and `pace real` are about the same thing in another place.
+        // Only keywords need separate coverage. Alternatives such as `NODE|leader` are just
+        // arguments.
         let choices = if choices.iter().all(is_word) { choices } else { vec![""] };
         for choice in choices {
             let has = |line: &str| {
                 let mut words = line.split(' ');
                 words.next() == Some(verb) && (choice.is_empty() || words.next() == Some(choice))
             };
-            assert!(SCRIPT.lines().chain(MEMBERS.lines()).any(has), "{usage}: {choice}");
+            assert!(SCRIPT.lines().chain(MEMBERSHIP_SCRIPT.lines()).any(has), "{usage}: {choice}");
         }
     }
 }
 
 #[test]
-fn members_change_the_same_way_in_threads_and_in_processes() {
-    let [mut tasks, mut processes, _] = World::all();
-    let answers = [&mut tasks, &mut processes].map(|world| world.part(MEMBERS));
-    for (at, line) in MEMBERS.lines().enumerate() {
-        assert_eq!(answers[0][at], answers[1][at], "`{line}`");
+fn membership_answers_match_in_process_and_with_child_processes() {
+    let [mut tasks, mut processes, _] = Cluster::all();
+    let answers = [&mut tasks, &mut processes].map(|cluster| cluster.run_part(MEMBERSHIP_SCRIPT));
+    for (index, line) in MEMBERSHIP_SCRIPT.lines().enumerate() {
+        assert_eq!(answers[0][index], answers[1][index], "`{line}`");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn one_script_has_the_same_answers_however_the_cluster_is_held() {
-    let mut worlds = World::all();
+fn script_gets_same_answers_in_every_hosting_mode() {
+    let mut clusters = Cluster::all();
     for part in SCRIPT.split("\n\n") {
-        let mut differs = difference(&mut worlds, part);
-        // On a busy machine a node may be late; what really differs does so again.
+        let mut differs = difference(&mut clusters, part);
+        // Retry twice, because a busy machine can cause a difference that does not repeat.
         for _ in 0..2 {
             if differs.is_some() && part != "quit" {
-                differs = difference(&mut worlds, part);
+                differs = difference(&mut clusters, part);
             }
         }
         assert_eq!(differs, None);
     }
 }
 
-/// The first line of a part that has other answers in another world.
-fn difference(worlds: &mut [World; 3], part: &str) -> Option<String> {
-    let parts = worlds.each_mut().map(|world| (world.name, world.part(part)));
-    part.lines().enumerate().find_map(|(at, line)| {
-        let answers = parts.each_ref().map(|(name, answers)| (*name, &answers[at]));
-        let mut able = answers.iter().filter(|(_, answer)| *answer != "cannot");
-        let Some((_, first)) = able.next() else {
-            let operation = grammar::parse(&worlds[0].with_ids(line));
-            assert!(matches!(operation, Ok(Operation::Simulation(_))), "`{line}`: no world can do it");
+/// Runs one part of the script in all modes, and describes the first line whose answers differ.
+fn difference(clusters: &mut [Cluster; 3], part: &str) -> Option<String> {
+    let parts = clusters.each_mut().map(|cluster| (cluster.name, cluster.run_part(part)));
+    part.lines().enumerate().find_map(|(index, line)| {
+        let answers = parts.each_ref().map(|(name, answers)| (*name, &answers[index]));
+        let mut supported = answers.iter().filter(|(_, answer)| *answer != "cannot");
+        let Some((_, first)) = supported.next() else {
+            let operation = grammar::parse(&clusters[0].with_ids(line));
+            assert!(matches!(operation, Ok(Operation::Simulation(_))), "`{line}`: no mode supports this operation");
             return None;
         };
-        (!able.all(|(_, answer)| answer == first)).then(|| format!("`{line}`: {answers:#?}"))
+        (!supported.all(|(_, answer)| answer == first)).then(|| format!("`{line}`: {answers:#?}"))
     })
 }

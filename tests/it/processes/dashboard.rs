@@ -1,4 +1,4 @@
-//! The console on a terminal, over child processes and over a cluster elsewhere: a few keys, and nothing left behind.
+//! Tests the dashboard on a terminal, with child processes and with a remote cluster.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,25 +9,25 @@ use crate::support::processes::{Nodes, with_word};
 use crate::support::terminal::Terminal;
 use crate::support::wait::eventually;
 
-/// Pressed sooner, keys are taken for what was there before a dialog.
-fn once_it_asks(terminal: &Terminal, words: &str) {
-    terminal.until_shown(words);
+/// Waits until a dialog shows `text` and accepts input. A dialog ignores keys just after it opens.
+fn wait_for_dialog(terminal: &Terminal, text: &str) {
+    terminal.until_shown(text);
     std::thread::sleep(Duration::from_millis(400));
 }
 
-fn nobody_is_left(word: &str) {
-    eventually!(with_word(word).is_empty(), "still there: {:?}", with_word(word));
+fn assert_no_processes(pattern: &str) {
+    eventually!(with_word(pattern).is_empty(), "still running: {:?}", with_word(pattern));
 }
 
-fn is_given_back(terminal: &Terminal) {
-    terminal.until("given back", |_| !terminal.is_taken());
-    assert!(!terminal.is_cursor_hidden(), "the cursor is back");
+fn assert_restored(terminal: &Terminal) {
+    terminal.until("the normal screen", |_| !terminal.is_taken());
+    assert!(!terminal.is_cursor_hidden(), "the cursor should be visible");
 }
 
 #[test]
-fn keys_break_and_mend_child_processes_and_none_is_left() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let data = folder.path().join("data").display().to_string();
+fn keys_control_child_processes_and_quit_stops_them() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let data = dir.path().join("data").display().to_string();
     let mut terminal =
         Terminal::start(120, 40, &["--processes", "--nodes", "3", "--pace", "real", "--data-dir", &data]);
     terminal.until_shown("PROCESSES");
@@ -41,31 +41,31 @@ fn keys_break_and_mend_child_processes_and_none_is_left() {
     terminal.press("2P");
     terminal.until_shown("n2 ‖ PAUSED");
     terminal.press("P");
-    terminal.until("going on", |picture| !picture.contains("PAUSED"));
+    terminal.until("the node to resume", |screen| !screen.contains("PAUSED"));
     terminal.press(" ");
     terminal.until_shown("PAUSED");
-    // Stopped processes end too.
+    // Quitting must also terminate the paused processes.
     terminal.press("q");
     assert!(terminal.end().success());
-    is_given_back(&terminal);
-    nobody_is_left(&data);
+    assert_restored(&terminal);
+    assert_no_processes(&data);
 }
 
 #[test]
-fn no_child_outlives_a_closed_terminal() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let data = folder.path().join("data").display().to_string();
+fn closing_terminal_stops_all_child_processes() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let data = dir.path().join("data").display().to_string();
     let mut terminal = Terminal::start(80, 24, &["--processes", "--nodes", "3", "--pace", "real", "--data-dir", &data]);
     terminal.until_shown("leads t");
     assert!(with_word(&data).len() > 3, "{:?}", with_word(&data));
     terminal.close();
     terminal.end();
-    nobody_is_left(&data);
+    assert_no_processes(&data);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
+fn dashboard_heals_remote_faults_on_quit() {
     let mut nodes = Nodes::start(3, true);
     let token = nodes.token("chaos");
     let arguments = ["attach", &nodes.address(1), "--token-file", &token];
@@ -78,12 +78,12 @@ fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
     terminal.until_shown("DRILL");
     terminal.press("sSET colour blue\r");
     terminal.until_shown("stored (entry");
-    // A follower is cut off: shown first, and done by Enter alone.
+    // Isolating a follower shows a preview, which can be confirmed without typing a name.
     terminal.until_shown("leads t");
-    let leads = |picture: &str| picture.split(" leads t").next().and_then(|before| before.chars().last());
-    let follower = if leads(&terminal.picture()) == Some('1') { '2' } else { '1' };
+    let leader_digit = |screen: &str| screen.split(" leads t").next().and_then(|before| before.chars().last());
+    let follower = if leader_digit(&terminal.picture()) == Some('1') { '2' } else { '1' };
     terminal.press(&format!("{follower}i"));
-    once_it_asks(&terminal, "stays leader");
+    wait_for_dialog(&terminal, "stays leader");
     terminal.press("\x1b[C\r");
     terminal.until_shown(&format!("isolate n{follower}"));
     terminal.until_shown("1 fault");
@@ -93,70 +93,71 @@ fn a_drill_over_a_cluster_elsewhere_leaves_it_whole() {
     terminal.until_shown("1 fault: delay n1>n2 20ms");
     let mut other = Terminal::start(120, 40, &["attach", &nodes.address(2), "--token-file", &nodes.token("viewer")]);
     other.until_shown("by carl");
-    // A process that others stop is old news first, then nothing is heard of it.
+    // A node that is suspended from outside first appears stale, and then shows `no data`.
     let paused = with_word(&nodes.path("n3").display().to_string());
-    let pid = paused.first().and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("n3 runs");
-    kill_process(pid, Signal::STOP).expect("it can be paused");
+    let pid = paused.first().and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("the node should be running");
+    kill_process(pid, Signal::STOP).expect("the signal should be sent");
     terminal.until_shown("n3 ? no data");
-    kill_process(pid, Signal::CONT).expect("it can go on");
+    kill_process(pid, Signal::CONT).expect("the signal should be sent");
     terminal.until_shown("3 of 3 up");
     terminal.press("q");
-    once_it_asks(&terminal, "(heal all, then quit)");
+    wait_for_dialog(&terminal, "(heal all, then quit)");
     terminal.press("\r");
     assert!(terminal.end().success());
-    is_given_back(&terminal);
+    assert_restored(&terminal);
     other.until_shown("no faults");
     other.press("q");
     assert!(other.end().success());
-    is_given_back(&other);
+    assert_restored(&other);
     for id in 1..=3 {
-        assert!(nodes.runs(id), "n{id} is left as it is");
+        assert!(nodes.runs(id), "n{id} should still be running");
     }
 }
 
 #[test]
-fn who_is_not_let_in_reads_why_and_gets_no_screen() {
+fn refused_login_prints_reason_without_opening_dashboard() {
     let nodes = Nodes::start(1, true);
     let wrong = nodes.path("wrong.token");
-    let file = std::fs::File::create(&wrong).expect("a file");
+    let file = std::fs::File::create(&wrong).expect("the file should be created");
     let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
-    file.set_permissions(private).expect("it is private");
-    std::fs::write(&wrong, format!("chaos carl {}\n", "44".repeat(32))).expect("it is written");
+    file.set_permissions(private).expect("the permissions should be set");
+    std::fs::write(&wrong, format!("chaos carl {}\n", "44".repeat(32))).expect("the file should be writable");
     let wrong = wrong.display().to_string();
     let address = nodes.address(1);
-    for (arguments, why) in [
+    for (arguments, reason) in [
         (&["attach", &address, "--token-file", &wrong][..], "does not allow that access"),
         (&["attach", &address], "requires a token"),
     ] {
         let mut terminal = Terminal::start(120, 40, arguments);
         let status = terminal.end();
         assert_eq!(status.exit_code(), 77, "{}", terminal.picture());
-        terminal.until_shown(why);
+        terminal.until_shown(reason);
         assert!(!terminal.is_taken() && !terminal.picture().contains("OBSERVE"), "{}", terminal.picture());
     }
 }
 
-/// A value that nobody is to see who only watches, longer than a screen tells of it.
+/// A value that must stay hidden when values are masked. It is too long to be displayed in full.
 const SECRET: &str = "hunter2-correct-horse-battery-staple-and-more-of-it";
 
 #[test]
 #[ignore = "slow"]
-fn a_masked_value_is_on_no_pane_and_in_no_line() {
+fn masked_values_appear_in_no_pane_or_watch_output() {
     let nodes = Nodes::start(1, false);
     let address = nodes.address(1);
     let program = |arguments: &[&str]| {
-        let told = Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(arguments).output().expect("it starts");
-        assert!(told.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&told.stderr));
-        String::from_utf8(told.stdout).expect("it is text")
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_raft-tui")).args(arguments).output().expect("the command should run");
+        assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).expect("the output should be UTF-8")
     };
     let submit = |line: &str| program(&["submit", line, "--endpoints", &address]);
     let has_secret = |text: &str| text.contains("hunter2") || text.contains("battery");
     let arguments = ["attach", &address, "--ascii", "--mask-values"];
     let mut masked = Terminal::start(160, 50, &arguments);
-    let mut open = Terminal::start(160, 50, &["attach", &address]);
+    let mut unmasked = Terminal::start(160, 50, &["attach", &address]);
     masked.until_shown("values masked");
-    open.until_shown("1 of 1 up");
-    open.press("E");
+    unmasked.until_shown("1 of 1 up");
+    unmasked.press("E");
     masked.press("E");
     let watched = std::thread::scope(|scope| {
         let watches = [
@@ -165,22 +166,22 @@ fn a_masked_value_is_on_no_pane_and_in_no_line() {
             vec!["watch", "--for", "20s", "--endpoints", &address],
         ];
         let watches = watches.map(|arguments| scope.spawn(move || program(&arguments)));
-        // Told again and again, until all of them watch.
+        // Repeat the writes, because the `watch` processes may not have connected yet.
         for number in 0..10 {
             submit(&format!("SET k{number} {SECRET}"));
             submit(&format!("CAS k{number} {SECRET} {SECRET}{number}"));
             std::thread::sleep(Duration::from_millis(500));
         }
-        watches.map(|watch| watch.join().expect("it ends"))
+        watches.map(|watch| watch.join().expect("the thread should not panic"))
     });
     assert!(has_secret(&watched[2]), "{}", watched[2]);
-    for told in &watched[..2] {
-        assert!(!has_secret(told) && told.contains("SET k") && told.contains("‹51 bytes›"), "{told}");
-        assert!(told.contains("values are masked") || told.contains("\"values_masked\":true"), "{told}");
+    for output in &watched[..2] {
+        assert!(!has_secret(output) && output.contains("SET k") && output.contains("‹51 bytes›"), "{output}");
+        assert!(output.contains("values are masked") || output.contains("\"values_masked\":true"), "{output}");
     }
-    open.until_shown("CAS k9 hunter2");
+    unmasked.until_shown("CAS k9 hunter2");
     masked.until_shown("CAS k9 <51 bytes> <52 bytes>");
-    // Each pane alone, the details of its first line, and the keys.
+    // For each pane, check the zoomed view, the details of the first row, and the help.
     for _ in 0..6 {
         for key in ["z", "gg", "\r", "\x03", "z", "?", "\x03", "\t"] {
             masked.press(key);
@@ -191,11 +192,11 @@ fn a_masked_value_is_on_no_pane_and_in_no_line() {
     masked.press("?");
     masked.until_shown("values are masked");
     masked.press("\x03");
-    masked.until("closed", |picture| !picture.contains("values are masked"));
-    // What one asks for oneself one may see.
+    masked.until("the help to close", |screen| !screen.contains("values are masked"));
+    // The result of an explicit read is not masked.
     masked.press("Rk9\r");
     masked.until_shown("hunter2");
-    for terminal in [&mut masked, &mut open] {
+    for terminal in [&mut masked, &mut unmasked] {
         terminal.press("q");
         assert!(terminal.end().success());
     }

@@ -1,6 +1,6 @@
-//! Members that change under load: whoever is killed in whichever phase of a change, and an operator's usual day.
+//! Tests membership changes under load, including node crashes in each phase of a change.
 //!
-//! `RAFT_TUI_PHASE_KILLS=20 tests/full.sh processes::changes --nocapture` kills so often in each phase.
+//! `RAFT_TUI_PHASE_KILLS` sets the number of kills per phase.
 
 use std::io::Write as _;
 use std::time::{Duration, Instant};
@@ -11,35 +11,36 @@ use crate::support::operator::Members;
 use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, eventually};
 
-/// How far a new node has come that replaces another one.
+/// A phase in the replacement of one member by a new node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The entry that adds it as a learner is in the leader's log.
+    /// The leader has appended the entry that adds the new node as a learner.
     Added,
-    /// It gets the log.
-    CatchesUp,
+    /// The new node is receiving the log.
+    CatchingUp,
     /// The joint configuration is in the leader's log.
     Joint,
-    /// The joint configuration is committed, and the new one in the leader's log.
+    /// The joint configuration is committed, and the leader has appended the final configuration.
     New,
-    /// The node that it replaces knows that it was removed.
+    /// The replaced node has learned of its removal.
     Removed,
 }
 
 impl Phase {
-    const ALL: [Self; 5] = [Self::Added, Self::CatchesUp, Self::Joint, Self::New, Self::Removed];
+    const ALL: [Self; 5] = [Self::Added, Self::CatchingUp, Self::Joint, Self::New, Self::Removed];
 
-    /// Whether a node has come to this phase, by what the nodes log. `since`: the bytes that were there before.
+    /// Returns whether the nodes' log files show this phase. `since` holds the offset at which to
+    /// start reading each node's file.
     fn is_reached(self, nodes: &Nodes, since: &[(u64, usize)], new: u64, old: u64) -> bool {
         let learner = format!("learners n{new}");
-        let has = |id: u64, is_it: &dyn Fn(&str) -> bool| {
+        let has = |id: u64, matches: &dyn Fn(&str) -> bool| {
             let skipped = since.iter().find(|(known, _)| *known == id).map_or(0, |(_, bytes)| *bytes);
-            nodes.log(id).get(skipped..).is_some_and(|new| new.lines().any(is_it))
+            nodes.log(id).get(skipped..).is_some_and(|new| new.lines().any(matches))
         };
-        let any = |is_it: &dyn Fn(&str) -> bool| nodes.ids().into_iter().any(|id| has(id, is_it));
+        let any = |matches: &dyn Fn(&str) -> bool| nodes.ids().into_iter().any(|id| has(id, matches));
         match self {
             Self::Added => any(&|line| line.contains(&learner)),
-            Self::CatchesUp => has(new, &|line| line.contains(&learner)),
+            Self::CatchingUp => has(new, &|line| line.contains(&learner)),
             Self::Joint => any(&|line| line.contains(" → ")),
             Self::New => any(&|line| {
                 let members = line.split_once(" members ").map_or("", |(_, members)| members);
@@ -50,17 +51,17 @@ impl Phase {
     }
 }
 
-/// Replaces a member, and kills nodes as soon as the change has come so far.
-fn kill_in(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program, operator: &mut Program) {
-    let leader = console.leader().trim_start_matches('n').parse().expect("an id");
+/// Replaces a member, and kills some nodes as soon as the change reaches `phase`.
+fn kill_during(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program, operator: &mut Program) {
+    let leader = console.leader().trim_start_matches('n').parse().expect("the node id should parse");
     let before = Members::of(console);
     let old = before.voters[number % before.voters.len()];
     let since: Vec<_> = nodes.ids().into_iter().map(|id| (id, nodes.log(id).len())).collect();
     let new = nodes.join();
     assert!(operator.write(&format!("member replace n{old} n{new} {}", nodes.peer_address(new))));
-    let began = Instant::now();
+    let started = Instant::now();
     while !phase.is_reached(nodes, &since, new, old) {
-        assert!(began.elapsed() < TIMEOUT, "{phase:?} is not reached: {:#?}", operator.last());
+        assert!(started.elapsed() < TIMEOUT, "{phase:?} is not reached: {:#?}", operator.last());
         std::thread::sleep(Duration::from_millis(1));
     }
     let mut victims = match number % 4 {
@@ -76,80 +77,81 @@ fn kill_in(phase: Phase, number: usize, nodes: &mut Nodes, console: &mut Program
     for id in &victims {
         nodes.restart(*id);
     }
-    let answer = operator.answer().expect("it is answered");
+    let answer = operator.answer().expect("the program should answer");
     assert_eq!(answer["ok"], true, "{phase:?}, {victims:?} killed, n{leader} led: {answer}");
-    // All may have been killed a moment ago.
+    // Retry the write, because all nodes may have just been restarted.
     eventually!(
         console.ask(&format!("submit SET newest n{new}"))["ok"] == true,
         "nothing can be written: {:#?}",
         console.last()
     );
     let after = Members::of(console);
-    let mut wanted = before.voters;
-    wanted.retain(|id| *id != old);
-    wanted.push(new);
-    assert_eq!((after.voters, after.learners, after.is_joint), (wanted, Vec::new(), false), "{phase:?}");
-    eventually!(nodes.take_removed().contains(&old), "n{old} does not end: {}", nodes.said(old));
+    let mut expected = before.voters;
+    expected.retain(|id| *id != old);
+    expected.push(new);
+    assert_eq!((after.voters, after.learners, after.is_joint), (expected, Vec::new(), false), "{phase:?}");
+    eventually!(nodes.take_removed().contains(&old), "n{old} is still running: {}", nodes.said(old));
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_change_of_members_ends_whoever_is_killed_in_whichever_phase() {
+fn member_replacement_survives_kills_in_every_phase() {
     let times = std::env::var("RAFT_TUI_PHASE_KILLS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
     let mut nodes = Nodes::start(3, &["--log-level", "info,raft_tui::node=debug"]);
-    let (mut console, mut operator) = (nodes.console(), nodes.console());
+    let mut console = nodes.console();
+    let mut operator = nodes.console();
     let load = Load::start(&nodes, &["--clients", "4", "--rate", "100/s", "--keys", "10"]);
     for number in 0..times {
-        for (place, phase) in Phase::ALL.into_iter().enumerate() {
-            // So that each phase lasts for a while.
+        for (index, phase) in Phase::ALL.into_iter().enumerate() {
+            // Slow down links and disks, so that each phase lasts long enough to be observed.
             console.good("delay all 10ms");
             console.good("slow-disk all 10ms");
-            kill_in(phase, number + place, &mut nodes, &mut console, &mut operator);
+            kill_during(phase, number + index, &mut nodes, &mut console, &mut operator);
         }
     }
     console.good("heal");
     let (_, summary) = load.end();
     let _ = writeln!(std::io::stderr(), "killed {times} times in each of {:?}: {summary:?}", Phase::ALL);
-    let newest = nodes.ids().into_iter().max().expect("there are nodes");
+    let newest = nodes.ids().into_iter().max().expect("the cluster should have nodes");
     assert_eq!(console.value("read newest"), format!("n{newest}"));
     let status = console.good("status");
-    assert_eq!(status["status"]["cluster"]["alarms"], serde_json::json!([]), "nobody led in the term of another");
+    assert_eq!(status["status"]["cluster"]["alarms"], serde_json::json!([]), "there should be no safety alarms");
 }
 
-/// Waits until a node has all that is applied now.
+/// Waits until node `id` reaches the highest index that any node has applied so far.
 pub fn wait_caught_up(console: &mut Program, id: u64) {
     console.good("wait leader timeout 60s");
     let status = console.good("status");
     let applied =
         status["status"]["nodes"].as_array().into_iter().flatten().filter_map(|node| node["applied"].as_u64());
-    let newest = applied.max().expect("one has applied something");
+    let newest = applied.max().expect("a node should report its applied index");
     console.good(&format!("wait applied n{id} {newest} timeout 60s"));
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_day_of_an_operator_costs_no_client_an_operation() {
+fn routine_maintenance_fails_no_client_operation() {
     let mut nodes = Nodes::start(5, &[]);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "400/s", "--keys", "20"]);
-    // One is replaced.
+    // Replace a member.
     let new = nodes.join();
     console.good(&format!("member replace n2 n{new} {}", nodes.peer_address(new)));
-    // One moves to another address.
+    // Move a member to another address.
     assert!(nodes.terminate(3).success());
     nodes.relocate(3);
     nodes.restart(3);
     console.good(&format!("member move n3 {}", nodes.peer_address(3)));
     wait_caught_up(&mut console, 3);
-    // Another one leads.
+    // Transfer leadership.
     let leader = console.leader();
     let next = if leader == "n4" { "n5" } else { "n4" };
     console.good_soon(&format!("transfer {next}"));
     assert_eq!(console.leader(), next);
-    // All are started again, one by one.
+    // Restart all nodes, one at a time.
     nodes.take_removed();
     for id in nodes.ids() {
-        assert!(nodes.terminate(id).success(), "n{id} says {}", nodes.said(id));
+        assert!(nodes.terminate(id).success(), "n{id} failed: {}", nodes.said(id));
         nodes.restart(id);
         wait_caught_up(&mut console, id);
     }
@@ -161,11 +163,12 @@ fn a_day_of_an_operator_costs_no_client_an_operation() {
 }
 
 #[test]
-fn a_node_that_moved_is_named_until_the_others_are_told() {
+fn moved_node_raises_alarm_until_its_address_is_updated() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let moved = if console.leader() == "n3" { 2 } else { 3 };
-    // Only an address in the log raises an alarm. An outdated `--peers` is reported in the log file.
+    // Put the node's address into the Raft log. An outdated address in `--peers` is only logged,
+    // and raises no alarm.
     console.good(&format!("member move n{moved} {}", nodes.peer_address(moved)));
     console.good("wait converged timeout 60s");
     nodes.kill(moved);
@@ -173,7 +176,11 @@ fn a_node_that_moved_is_named_until_the_others_are_told() {
     nodes.restart(moved);
     let alarms = |console: &mut Program| console.good("status")["status"]["cluster"]["alarms"].to_string();
     let advice = format!("member move n{moved} {}", nodes.peer_address(moved));
-    eventually!(alarms(&mut console).contains(&advice), "nobody says that n{moved} moved: {}", alarms(&mut console));
+    eventually!(
+        alarms(&mut console).contains(&advice),
+        "no alarm reports that n{moved} moved: {}",
+        alarms(&mut console)
+    );
     console.good(&advice);
     console.good("wait converged timeout 60s");
     eventually!(alarms(&mut console) == "[]", "the alarm stays: {}", alarms(&mut console));

@@ -1,8 +1,8 @@
-//! Leaders that hand over: when they are terminated, and on request under load.
+//! Tests leadership transfers, both at shutdown and on request under load.
 //!
-//! `RAFT_TUI_TRANSFERS=50 tests/full.sh processes::hand_over --nocapture` makes so many of them, and says how long
-//! clients waited, with links and disks that are slow on purpose; then the same with leaders that are killed. The goal for transfers is
-//! five round trips and five syncs at the median: 200 ms.
+//! `RAFT_TUI_TRANSFERS` sets the number of transfers, and adds a run that kills the leader instead.
+//! With `--nocapture`, the test prints how long clients waited on deliberately slow links and
+//! disks. The target for the median transfer is five round trips and five syncs, or 200 ms.
 
 use std::io::Write as _;
 
@@ -15,17 +15,21 @@ use crate::support::nodes::Nodes;
 use crate::support::program::Program;
 use crate::support::wait::eventually;
 
-/// Transfers of every test run.
+/// The default number of leadership transfers.
 const TRANSFERS: usize = 4;
 
 fn leader(console: &mut Program) -> u64 {
-    let said = console.good("wait leader");
-    let text = said["text"].as_str().expect("a sentence");
-    text.trim_start_matches('n').split(' ').next().and_then(|id| id.parse().ok()).expect("a node is named")
+    let answer = console.good("wait leader");
+    let text = answer["text"].as_str().expect("the field should be a string");
+    text.trim_start_matches('n')
+        .split(' ')
+        .next()
+        .and_then(|id| id.parse().ok())
+        .expect("the answer should name a node")
 }
 
 #[test]
-fn a_leader_hands_over_when_it_is_terminated() {
+fn leader_transfers_leadership_on_sigterm() {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
     let first = leader(&mut console);
@@ -34,15 +38,15 @@ fn a_leader_hands_over_when_it_is_terminated() {
     assert!(nodes.log(first).contains("leadership was transferred"));
     let next = leader(&mut console);
     assert_ne!(next, first);
-    // Who does not lead has nothing to hand over.
+    // A follower does not attempt a transfer when it is terminated.
     let other = 6 - first - next;
     assert!(nodes.terminate(other).success());
     assert!(!nodes.log(other).contains("leadership was"));
 }
 
 #[test]
-fn a_second_signal_ends_it_at_once() {
-    // Nobody can take over while the others stand still; that takes an election timeout to notice.
+fn second_sigterm_skips_leadership_transfer() {
+    // With both followers paused, the transfer only fails after an election timeout.
     let mut nodes = Nodes::start(3, &["--election-timeout", "2s", "--heartbeat", "100ms"]);
     let mut console = nodes.console();
     let first = leader(&mut console);
@@ -52,15 +56,18 @@ fn a_second_signal_ends_it_at_once() {
         nodes.pause(*id);
     }
     nodes.signal(first, Signal::TERM);
-    eventually!(nodes.log(first).contains("shutdown requested"), "the first signal was not taken");
+    eventually!(nodes.log(first).contains("shutdown requested"), "the first signal was not handled");
     assert!(nodes.terminate(first).success());
-    assert!(!nodes.log(first).contains("leadership was not transferred"), "it waited until the transfer had failed");
+    assert!(!nodes.log(first).contains("leadership was not transferred"), "the node should not wait for the transfer");
 }
 
-/// How long no write was acknowledged at each change of the leader, in milliseconds, the shortest first: the longest silence before
-/// the first entry of its term was. A new leader may first answer for entries of the old one.
+/// Returns the write outage of each leader change, in milliseconds and in ascending order.
+///
+/// The outage is the longest gap between acknowledgements before the first one of the new term. It
+/// need not be the last gap, because a new leader may first acknowledge entries of the old term.
 fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
-    let (mut gaps, mut longest_ns) = (Vec::new(), 0);
+    let mut gaps = Vec::new();
+    let mut longest_ns = 0;
     let mut last: Option<(u64, Term)> = None;
     for record in records {
         let HistoryEvent::Ok { term: Some(term), .. } = record.event else { continue };
@@ -76,7 +83,7 @@ fn gaps(records: &[HistoryRecord]) -> Vec<u64> {
     gaps
 }
 
-/// Changes the leader again and again while clients write; what they saw is judged.
+/// Changes the leader repeatedly under load, checks the client history, and returns the outages.
 fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) -> Vec<u64> {
     let mut nodes = Nodes::start(3, &[]);
     let mut console = nodes.console();
@@ -84,7 +91,7 @@ fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) ->
     console.good("slow-disk all 20ms");
     let load = Load::start(&nodes, &["--clients", "16", "--keys", "40", "--mix", "set=80,cas=10,incr=10"]);
     for number in 0..=times {
-        // A few in a row, so that the leader is at work.
+        // Commit a few writes, so that the leader is established before the next change.
         for _ in 0..5 {
             console.good(&format!("submit SET changes {number}"));
         }
@@ -105,15 +112,15 @@ fn under_load(times: usize, mut change: impl FnMut(&mut Nodes, &mut Program)) ->
 
 #[test]
 #[ignore = "slow"]
-fn transfers_under_load_lose_nothing() {
-    let asked = std::env::var("RAFT_TUI_TRANSFERS").ok().and_then(|text| text.parse().ok());
-    let times = asked.unwrap_or(TRANSFERS);
+fn transfers_under_load_lose_no_writes() {
+    let requested = std::env::var("RAFT_TUI_TRANSFERS").ok().and_then(|text| text.parse().ok());
+    let times = requested.unwrap_or(TRANSFERS);
     let gaps = under_load(times, |_, console| {
         console.good_soon("step-down");
     });
-    // The first may be over before the clients have begun.
+    // The first transfer may finish before the clients have started.
     assert!(gaps.len() + 1 >= times, "{gaps:?}");
-    if asked.is_some() {
+    if requested.is_some() {
         under_load(times, |nodes, console| {
             let leader = leader(console);
             nodes.kill(leader);

@@ -1,4 +1,4 @@
-//! What operators look up every day: members, journals, data sizes, and other clusters.
+//! Tests listing members, journals and data sizes, and switching between clusters.
 
 use crate::support::nodes::Nodes;
 use crate::support::shell::Shell;
@@ -6,14 +6,16 @@ use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
 fn add_context(shell: &Shell, name: &str, nodes: &Nodes) {
-    let (endpoints, tokens) = (nodes.endpoints(), nodes.path("tokens"));
+    let endpoints = nodes.endpoints();
+    let tokens = nodes.path("tokens");
     shell.ok(&format!("raft-tui context set {name} --endpoints {endpoints} --token-file {}", tokens.display()));
     shell.ok(&format!("raft-tui ctl wait converged --timeout 1m --context {name}"));
 }
 
 #[test]
-fn members_sizes_and_journals_are_listed() {
-    let (shell, mut nodes) = (Shell::new(), Nodes::start(3, &[]));
+fn cli_lists_members_data_sizes_and_journals() {
+    let shell = Shell::new();
+    let mut nodes = Nodes::start(3, &[]);
     add_context(&shell, "a", &nodes);
     shell.ok("raft-tui submit SET k v --arm 'a good reason' --timeout 1m");
     until("a size", || {
@@ -42,8 +44,10 @@ fn members_sizes_and_journals_are_listed() {
 }
 
 #[test]
-fn the_dashboard_switches_contexts_and_returns_from_a_dead_one() {
-    let (shell, one, two) = (Shell::new(), Nodes::start(1, &[]), Nodes::start(2, &[]));
+fn dashboard_switches_context_unless_target_is_unreachable() {
+    let shell = Shell::new();
+    let one = Nodes::start(1, &[]);
+    let two = Nodes::start(2, &[]);
     add_context(&shell, "one", &one);
     add_context(&shell, "two", &two);
     shell.ok("raft-tui context set dead --endpoints 127.0.0.1:1");

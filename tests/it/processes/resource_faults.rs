@@ -1,0 +1,244 @@
+//! Tests nodes under CPU starvation, snapshot corruption and disk stalls.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::support::members::{Member, Running, ask, three};
+use crate::support::processes::Nodes;
+use crate::support::program::Program;
+use crate::support::wait::until;
+
+/// The duration of each pause of the leader.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The largest scheduling delay with which a pause still counts. A heartbeat interval, a pause and
+/// this delay add up to less than the minimum election timeout of 300 ms.
+const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(40);
+
+/// Time between two heartbeats.
+const HEARTBEAT: Duration = Duration::from_millis(50);
+
+/// The target number of leader pauses. A busy machine may reach the time limit with fewer.
+const PAUSES: usize = 50;
+const TIME_LIMIT: Duration = Duration::from_secs(25);
+
+/// Measures how long the operating system delays the test and the node processes.
+struct SchedulerMonitor {
+    nodes: Vec<u32>,
+    /// The largest overshoot of a short sleep, in microseconds.
+    overslept_us: Arc<AtomicU64>,
+    stopped: Arc<AtomicBool>,
+}
+
+impl SchedulerMonitor {
+    fn watch(nodes: Vec<u32>) -> Self {
+        let overslept_us = Arc::new(AtomicU64::new(0));
+        let stopped = Arc::new(AtomicBool::new(false));
+        std::thread::spawn({
+            let overslept_us = Arc::clone(&overslept_us);
+            let stopped = Arc::clone(&stopped);
+            move || {
+                let nap = Duration::from_millis(5);
+                while !stopped.load(Ordering::Relaxed) {
+                    let started = Instant::now();
+                    std::thread::sleep(nap);
+                    let late = started.elapsed().saturating_sub(nap);
+                    overslept_us.fetch_max(late.as_micros() as u64, Ordering::Relaxed);
+                }
+            }
+        });
+        Self { nodes, overslept_us, stopped }
+    }
+
+    /// Returns the total time that each node thread has waited for a CPU, if the system reports it.
+    fn wait_times(&self) -> Vec<(PathBuf, Duration)> {
+        let threads =
+            self.nodes.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten());
+        let wait_time = |thread: PathBuf| {
+            let text = std::fs::read_to_string(thread.join("schedstat")).ok()?;
+            Some((thread, Duration::from_nanos(text.split(' ').nth(1)?.parse().ok()?)))
+        };
+        threads.flatten().filter_map(|thread| wait_time(thread.path())).collect()
+    }
+
+    /// Returns the longest scheduling delay of any thread since `before` was sampled.
+    fn max_delay(&self, before: &[(PathBuf, Duration)]) -> Duration {
+        let since = |(thread, now): (PathBuf, Duration)| {
+            before.iter().find(|(known, _)| *known == thread).map(|(_, then)| now.saturating_sub(*then))
+        };
+        let wait_time = self.wait_times().into_iter().filter_map(since).max().unwrap_or_default();
+        wait_time.max(Duration::from_micros(self.overslept_us.swap(0, Ordering::Relaxed)))
+    }
+}
+
+impl Drop for SchedulerMonitor {
+    fn drop(&mut self) {
+        self.stopped.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Waits for a leader, and returns its id and term.
+fn leader_and_term(console: &mut Program) -> (usize, u64) {
+    let leader = console.leader();
+    let status = console.good("status");
+    let term = status["status"]["cluster"]["term"].as_u64().expect("there should be a leader");
+    (leader.trim_start_matches('n').parse().expect("the number should parse"), term)
+}
+
+/// On a busy machine, this test may have to ignore every pause. `raft::tests::slowness` covers the
+/// same case deterministically.
+#[test]
+#[expect(clippy::print_stdout, reason = "the output shows how many pauses were checked")]
+#[ignore = "slow"]
+fn briefly_paused_leader_stays_leader() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let members = three(root.path(), &[]);
+    let running: Vec<_> = members.values().map(Member::start).collect();
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    command.args(["attach", "--json", &format!("127.0.0.1:{}", members[&1].control)]);
+    let mut console = Program::spawn(&mut command);
+    let mut now = leader_and_term(&mut console);
+    let scheduler = SchedulerMonitor::watch(running.iter().map(Running::pid).collect());
+    let started = Instant::now();
+    let mut checked = 0;
+    while checked < PAUSES && started.elapsed() < TIME_LIMIT {
+        let leader = &running[now.0 - 1];
+        let before = scheduler.wait_times();
+        scheduler.max_delay(&before);
+        let paused = Instant::now();
+        leader.signal(Signal::STOP);
+        std::thread::sleep(PAUSE);
+        leader.signal(Signal::CONT);
+        let paused = paused.elapsed();
+        // Give the leader time to deliver its next heartbeat.
+        std::thread::sleep(HEARTBEAT);
+        let max_delay = scheduler.max_delay(&before);
+        // The query gets a fresh report from every node, so it would reveal an election.
+        let then = leader_and_term(&mut console);
+        if paused + max_delay <= PAUSE + SCHEDULING_DELAY_MAX {
+            assert_eq!(then, now, "pause {checked} took {paused:?}, with a scheduling delay of {max_delay:?}");
+            checked += 1;
+        }
+        now = then;
+    }
+    println!("{checked} pauses of {PAUSES} were checked");
+}
+
+/// Lists the snapshot files of a node.
+fn snapshots(data: &Path, node: u64) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(data.join(format!("node-{node}/snap"))).into_iter().flatten().flatten();
+    files.map(|file| file.path()).filter(|file| file.extension().is_some_and(|extension| extension == "snap")).collect()
+}
+
+#[test]
+fn leader_replaces_its_corrupt_snapshot() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let data = dir.path().join("data");
+    let data_arg = data.display().to_string();
+    let arguments =
+        ["--processes", "--pace", "real", "--nodes", "3", "--snapshot-entries", "40", "--data-dir", &data_arg];
+    let mut console = Program::start(&arguments);
+    console.all_good(&["wait leader", "crash n3", "wait leader", "load 400/s 1s", "wait converged"]);
+    // Wait until each node has a single, recent snapshot, so that no snapshot is still being
+    // written.
+    until("the final snapshots", || {
+        let status = console.good("status");
+        let is_last = |node: usize| {
+            let node = &status["status"]["nodes"][node];
+            node["snapshot"].as_u64().zip(node["applied"].as_u64()).is_some_and(|(last, applied)| applied < last + 40)
+        };
+        (is_last(0) && is_last(1) && snapshots(&data, 1).len() == 1 && snapshots(&data, 2).len() == 1).then_some(())
+    });
+    for file in [snapshots(&data, 1), snapshots(&data, 2)].concat() {
+        let mut bytes = std::fs::read(&file).expect("the file should be readable");
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        std::fs::write(&file, bytes).expect("the file should be writable");
+    }
+    console.all_good(&["restart n3", "wait converged timeout 50s"]);
+    let alarms = console.good("status")["status"]["cluster"]["alarms"].to_string();
+    assert!(alarms.contains("was damaged, and a new snapshot was taken"), "{alarms}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn node_with_stalled_disk_exits_and_cluster_continues() {
+    // This empty cluster only provides the token files.
+    let nodes = Nodes::start(0, true);
+    let token = nodes.token("all");
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let mut members = three(root.path(), &["--chaos", "--enable-chaos", "--token-file", &token]);
+    for member in members.values_mut() {
+        member.cluster = None;
+    }
+    let mut running: Vec<_> = members.values().map(Member::start).collect();
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_raft-tui"));
+    command.args(["attach", "--json", "--fault-ttl", "5m", "--token-file", &token]);
+    let mut console = Program::spawn(command.arg(format!("127.0.0.1:{}", members[&1].control)));
+    let leader = leader_and_term(&mut console).0;
+    let follower = leader % 3;
+    console.all_good(&["arm drill 15m a test", &format!("slow-disk n{} 1m", follower + 1), "submit SET a 1"]);
+    until("the disk alarm", || {
+        let status = console.good("status");
+        status["status"]["cluster"]["alarms"].to_string().contains("the disk is slow or stalled").then_some(())
+    });
+    let controls: Vec<_> = members.values().map(|member| member.control).collect();
+    let check = ask("check", &controls, &["--expect", "3", "--token-file", &token]);
+    assert_eq!(check.status.code(), Some(1), "expected a warning: {}", String::from_utf8_lossy(&check.stdout));
+    let code = until("the node to exit", || running[follower].exit_code());
+    assert_eq!(code, 74);
+    let stderr = std::fs::read_to_string(members[&(follower as u64 + 1)].dir.with_extension("stderr"));
+    assert!(stderr.as_deref().is_ok_and(|stderr| stderr.contains("has not responded for 20 s")), "{stderr:?}");
+    let written: Value = console.good("submit SET a 2");
+    assert_eq!(written["kind"], "applied");
+}
+
+/// Counts the table files of a node's database.
+#[cfg(target_os = "linux")]
+fn tables(dir: &Path) -> usize {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    entries.map(|path| if path.is_dir() { tables(&path) } else { usize::from(dir.ends_with("tables")) }).sum()
+}
+
+/// Returns the number of database threads in a process, and their CPU time in units of 10 ms.
+#[cfg(target_os = "linux")]
+fn database_threads(pid: u32) -> (usize, u64) {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("/proc should be readable").flatten();
+    let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("stat")).ok());
+    let used = stats.filter_map(|stat| {
+        let (name, rest) = stat.rsplit_once(") ")?;
+        let fields: Vec<_> = rest.split(' ').collect();
+        let ticks = |index: usize| fields[index].parse::<u64>().expect("the number should parse");
+        // Add utime and stime, which are fields 14 and 15 in proc_pid_stat(5).
+        name.contains("(fjall:worker").then(|| ticks(11) + ticks(12))
+    });
+    used.fold((0, 0), |(count, sum), ticks| (count + 1, sum + ticks))
+}
+
+/// One fjall worker spins while another flushes, so the database must use a single worker.
+#[cfg(target_os = "linux")]
+#[test]
+fn database_flush_uses_one_thread_and_little_cpu() {
+    let root = tempfile::tempdir().expect("the temp dir should be created");
+    let members = three(root.path(), &[]);
+    let running: Vec<_> = members.values().map(Member::start).collect();
+    let controls: Vec<_> = members.values().map(|member| member.control).collect();
+    let flushed = || members.values().map(|member| tables(&member.dir.join("db"))).min().unwrap_or_default();
+    let before = flushed();
+    let started = Instant::now();
+    until("a flush on every node", || {
+        ask("load", &controls, &["--duration", "1s", "--value-size", "20000", "--mix", "set=100"]);
+        (flushed() > before).then_some(())
+    });
+    let elapsed = started.elapsed();
+    for node in &running {
+        let (threads, hundredths) = database_threads(node.pid());
+        assert_eq!(threads, 1, "the database should have one worker thread");
+        assert!(Duration::from_millis(hundredths * 10) < elapsed / 5, "{hundredths}0 ms of {elapsed:?}");
+    }
+}
