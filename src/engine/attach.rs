@@ -1,7 +1,7 @@
-//! A cluster that runs elsewhere: found from any of its nodes, watched, and changed only when armed.
+//! Attaches to a cluster that is already running, and discovers its members from any one node.
 //!
-//! Kept true: nothing here starts, freezes or ends a node; one can only be asked to crash.
-//! Not here: how nodes are found (`hub/nodes.rs`), connections (`server/control/client.rs`).
+//! The session is read-only until the user runs `arm`. It cannot start, pause or kill processes,
+//! although it can ask a node to crash.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Net};
 use crate::transport::tls::Tls;
 
-/// What can be done with a cluster that runs elsewhere.
+/// The capabilities of a session with a remote cluster.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Can::Yes,
     restart: Can::No("start a remote process on its own machine"),
@@ -40,67 +40,68 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     is_own: false,
 };
 
-/// Another Raft implementation than raft-tui's own.
+/// An external Raft implementation, such as etcd.
 #[derive(Clone)]
 pub struct ForeignEngine {
     pub info: EngineInfo,
     /// Starts watching one cluster. Must be called within a tokio runtime.
     pub connect: Arc<dyn Fn() -> Dial + Send + Sync>,
-    /// Set if its clusters have many Raft groups.
+    /// Creates a reader of all Raft groups, if the engine has several per cluster.
     pub groups: Option<Arc<dyn Fn() -> Box<dyn SurveyGroups> + Send + Sync>>,
 }
 
 #[derive(Clone)]
 pub struct AttachSpec {
-    /// `None`: the addresses are those of raft-tui's own nodes.
+    /// The external engine to attach to, or `None` for native nodes.
     pub engine: Option<ForeignEngine>,
-    /// What to dial with.
+    /// The network that is used to connect to the nodes.
     pub net: Arc<dyn Net>,
-    /// Control addresses of some nodes, `host:port`; one is enough.
+    /// The control addresses of one or more nodes, as `host:port`.
     pub addresses: Vec<String>,
-    /// Addresses to try if none of those works.
+    /// The addresses to try if none of the primary addresses works.
     pub fallback_addresses: Vec<String>,
-    /// The most that may be armed.
+    /// The highest access level that the session may request.
     pub access: Access,
-    /// What proves it.
+    /// The token that authenticates the console.
     pub token: Option<Arc<Token>>,
-    /// A file from which to take a new token once `token` is no longer in it.
+    /// The file from which the token is reloaded after it has been rotated.
     pub token_file: Option<PathBuf>,
-    /// Which nodes to trust; without it nothing is encrypted.
+    /// The TLS settings, or `None` for unencrypted connections.
     pub tls: Option<Arc<Tls>>,
-    /// The console's name, shown where others see what it does.
+    /// The name under which other users see this console's actions.
     pub name: String,
-    /// How long faults last.
     pub faults_last: FaultsLast,
-    /// How long a client waits at most, in ticks of 10 ms.
+    /// The timeout for client requests, in ticks of 10 ms.
     pub client_timeout_ticks: Ticks,
-    /// Follow what happens on nodes. A program that only asks does better without.
+    /// Whether to subscribe to node events. Callers that only send requests should turn this off.
     pub follow_events: bool,
-    /// Read the journals of the nodes, even without following events.
+    /// Whether to read the nodes' journals even if `follow_events` is off.
     pub reads_journals: bool,
-    /// Hide the values of commands in what happens; `None`: where any node is not on this machine.
+    /// Whether to mask the values of commands in events. `None` masks them if any node is on
+    /// another machine.
     pub mask_values: Option<bool>,
-    /// How commands are written and replies shown; `None`: as the machine of the cluster has it.
+    /// The syntax of commands and replies, or `None` to use that of the cluster's state machine.
     pub commands: Option<&'static dyn CommandSet>,
     /// Fail if the addresses belong to different clusters, instead of raising an alarm.
     pub requires_one_cluster: bool,
 }
 
 impl AttachSpec {
-    /// A reader of all Raft groups, if the engine has many.
+    /// Returns a reader of all Raft groups, if the engine has several per cluster.
     #[must_use]
     pub fn groups(&self) -> Option<Box<dyn SurveyGroups>> {
         Some(self.engine.as_ref()?.groups.as_ref()?())
     }
 
-    /// Looks up the host names, and waits for the first answer. The other lookups continue.
+    /// Resolves the host names, and returns when the first lookup completes. The other lookups
+    /// continue.
     pub async fn look_up(&self) {
         if !self.addresses.is_empty() {
             futures_util::future::select_all(self.addresses.iter().map(|address| self.net.look_up(address))).await;
         }
     }
 
-    /// As an operator at most, without a token.
+    /// Returns the default settings, with operator access and no token.
     #[must_use]
     pub fn new(net: Arc<dyn Net>, addresses: Vec<String>) -> Self {
         Self {
@@ -123,7 +124,8 @@ impl AttachSpec {
         }
     }
 
-    /// The way to its nodes, and how the hub behaves; both know the same session.
+    /// Returns a function that connects to nodes, and the hub's configuration. Both use the same
+    /// new session ID.
     pub(super) fn split(&self) -> (Dial, HubSpec) {
         let session = random_session();
         let dial = member::wire(ConnectionSpec {
@@ -135,7 +137,7 @@ impl AttachSpec {
             token: self.token.clone(),
             token_file: self.token_file.clone(),
             tls: self.tls.clone(),
-            // The hub says what it follows when it has dialled.
+            // The hub replaces this subscription right after connecting.
             detail: FollowDetail::States { every_ms: 1_000 },
         });
         let hub = HubSpec {
@@ -151,8 +153,9 @@ impl AttachSpec {
     }
 }
 
-/// Attaches; fails at once where all addresses refuse this console, after a second where nobody is there, and when none
-/// answers within five seconds. Must be called within a tokio runtime.
+/// Attaches to a cluster. Fails immediately if all nodes reject the console, after one second if
+/// nothing is listening, and after five seconds without a response. Must be called within a tokio
+/// runtime.
 pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> {
     spec.look_up().await;
     let (dial, hub) = spec.split();

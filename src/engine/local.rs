@@ -1,4 +1,4 @@
-//! A cluster of another engine that the console starts: unmodified processes on the loopback address, joined by the relay.
+//! Runs a local cluster of an external engine, as unmodified processes connected through a relay.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -44,7 +44,7 @@ const CAPABILITIES: Capabilities = Capabilities {
     ..attach::CAPABILITIES
 };
 
-/// Each etcd member preallocates 128 MiB of log.
+/// The maximum cluster size. It is small because each etcd member preallocates 128 MiB of log.
 const MEMBERS_MAX: u64 = 9;
 /// A client waits for this many election timeouts.
 const CLIENT_TIMEOUTS: u64 = 5;
@@ -54,43 +54,43 @@ pub struct LocalSpec {
     pub program: PathBuf,
     pub nodes: u64,
     pub election_timeout: Option<Duration>,
-    /// For the jitter of delays.
+    /// The seed for the jitter of link delays.
     pub seed: u64,
 }
 
-/// What one member is started with.
+/// The startup settings of one member.
 pub struct LocalMember {
     pub id: NodeId,
-    /// Where the console polls it.
+    /// The address at which the console polls the member.
     pub polled: SocketAddr,
-    /// Where it listens for its relay.
+    /// The address on which the member listens for relayed peer traffic.
     pub peer: SocketAddr,
     /// A third port, if the engine needs one.
     pub spare: SocketAddr,
-    /// The relays, through which members reach each other.
+    /// The relay address through which each member is reached by its peers.
     pub advertised: BTreeMap<NodeId, SocketAddr>,
     pub data: PathBuf,
 }
 
-/// What differs between the servers that the console can start.
+/// The engine-specific steps for starting a local server.
 pub trait LocalServer: Sync {
-    /// The usual name of the executable.
+    /// Returns the default name of the server's executable.
     fn program(&self) -> &'static str;
 
-    /// Checks that the program is this server, and that it accepts the settings.
+    /// Checks that the executable is the expected server, and that it supports the settings.
     fn check(&self, spec: &LocalSpec) -> Result<(), String>;
 
     fn election_timeout(&self, spec: &LocalSpec) -> Duration;
 
-    /// The id that the engine will derive for a member.
+    /// Returns the ID that the engine will assign to a member.
     fn member_id(&self, id: NodeId, advertised: SocketAddr) -> String;
 
     fn engine(&self, options: EngineOptions) -> ForeignEngine;
 
-    /// Adds a member's arguments, and writes its files.
+    /// Adds a member's arguments to the command, and writes its configuration files.
     fn configure(&self, command: &mut Command, spec: &LocalSpec, member: &LocalMember) -> io::Result<()>;
 
-    /// Runs once, while the members start.
+    /// Performs one-time cluster setup while the members are starting.
     fn prepare(&self, _options: EngineOptions) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
@@ -111,7 +111,7 @@ impl Port {
 
     fn reserve() -> io::Result<Self> {
         let socket = Self::bind()?;
-        // Only Linux lets the member listen on a port that is bound in this way.
+        // Only Linux lets the member listen on a port that another socket has reserved.
         Ok(Self { address: socket.local_addr()?, _reserved: cfg!(target_os = "linux").then_some(socket) })
     }
 }
@@ -120,12 +120,12 @@ struct Process {
     client: Port,
     peer: Port,
     spare: Port,
-    /// The address of its relay.
+    /// The address of the member's relay.
     advertised: SocketAddr,
     child: Option<Child>,
-    /// When it was last started or resumed.
+    /// The time at which the process was last started or resumed.
     started: Instant,
-    /// What the console did to it, or why it ended by itself.
+    /// The run state of a process that is paused or has exited, or `None` while it runs.
     state: Option<RunState>,
 }
 
@@ -138,17 +138,18 @@ struct LocalCluster {
     dial: Dial,
     clock: ClusterClock,
     _tasks: JoinSet<()>,
-    /// It is dropped before the directory, so no member writes there while that is removed.
+    /// Declared before the directory, so that all members are killed before their data is deleted.
     group: ProcessGroup,
     directory: TempDir,
 }
 
 impl LocalSpec {
-    /// etcd takes every `ETCD_*` variable for a flag, so servers get an empty environment.
+    /// Returns a command with a minimal environment, because etcd treats every `ETCD_*` variable as
+    /// a flag.
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).stdin(Stdio::null());
-        // etcd 3.4 does not start on ARM without it.
+        // etcd 3.4 does not start on ARM without this variable.
         command.envs(cfg!(target_arch = "aarch64").then_some(("ETCD_UNSUPPORTED_ARCH", "arm64")));
         command
     }
@@ -164,7 +165,8 @@ impl LocalSpec {
     }
 }
 
-/// Starts the members, and also returns their client addresses. Must be called within a tokio runtime.
+/// Starts the members, and also returns their client addresses. Must be called within a tokio
+/// runtime.
 pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Session, Guard, Vec<String>), ClusterError> {
     if spec.nodes > MEMBERS_MAX {
         return Err(ClusterError::Nodes { nodes: spec.nodes, max: MEMBERS_MAX });
@@ -294,7 +296,8 @@ impl Launcher for LocalCluster {
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
-        // etcd answers only after it has joined a majority.
+        // A member counts as starting until it responds, which etcd does only after joining a
+        // majority.
         let has_answered = view
             .reach
             .as_ref()

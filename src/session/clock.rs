@@ -1,9 +1,7 @@
-//! Time as a session measures it: real time for time-outs and states, cluster time for what clients wait for.
+//! The clocks of a session: real time for most timeouts, and cluster time for client requests.
 //!
-//! Everything above a launcher asks this clock and no other, so that a launcher can run a cluster in virtual time.
-//!
-//! Kept true: neither time ever falls.
-//! Not here: how cluster time is stopped and paced (`launcher.rs`), what a tick is (`node/`).
+//! A session reads time only from the clock that its launcher supplies, so a launcher can run a
+//! cluster in virtual time. Both clocks are monotonic.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,26 +13,26 @@ use crate::transport::time::{ClusterDuration, ClusterTime};
 
 /// The clocks of a session.
 pub trait SessionClock: Send + Sync + 'static {
-    /// Real time.
+    /// Returns the current real time.
     fn now(&self) -> Instant;
 
-    /// The time of day: microseconds since 1970.
+    /// Returns the wall-clock time, in microseconds since the Unix epoch.
     fn unix_us(&self) -> u64;
 
-    /// Ready when real time has reached `at`.
+    /// Sleeps until real time reaches `at`.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
 
-    /// Cluster time in microseconds, and whether it is stopped.
+    /// Returns the cluster time in microseconds, and whether the cluster clock is stopped.
     fn cluster_now(&self) -> (u64, bool);
 
-    /// Ready when cluster time runs and has reached `at_us` microseconds.
+    /// Sleeps until the cluster clock is running and has reached `at_us`.
     fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()>;
 
     /// Converts a duration from cluster time to real time at the current pace.
     fn to_real(&self, duration: ClusterDuration) -> Duration;
 }
 
-/// Real time is the machine's, cluster time runs as its clock says.
+/// Takes real time from the operating system, and cluster time from the `ClusterClock`.
 impl SessionClock for ClusterClock {
     fn now(&self) -> Instant {
         Instant::now()

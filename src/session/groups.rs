@@ -1,4 +1,4 @@
-//! Clusters that have many Raft groups. A session follows one; a survey reads them all.
+//! Lists the health of all Raft groups in a cluster that has many. A session follows only one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,26 +11,28 @@ use crate::model::ClusterView;
 use crate::transport::net::BoxFuture;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// A slow survey is followed by a pause this many times as long, to bound the load on the servers.
+/// Surveys are spaced by at least this multiple of their duration, to limit the load on the
+/// servers.
 const PAUSE_FACTOR: u32 = 5;
 
-/// Reads all groups of a cluster.
+/// Reads the state of all Raft groups in a cluster.
 pub trait SurveyGroups: Send {
-    /// Passes a view of each group to `each`. Fails if no server reports any.
+    /// Calls `each` with a view of every group. Fails if no server reports any groups.
     fn survey<'a>(&'a mut self, each: &'a mut (dyn FnMut(ClusterView) + Send)) -> BoxFuture<'a, Result<(), String>>;
 }
 
-/// The latest list, or why there is none.
+/// The latest list of Raft groups, or an error message.
 pub type SurveyResult = Result<Arc<GroupList>, String>;
 
-/// Surveys once.
+/// Reads the health of all Raft groups once.
 pub async fn list(source: &mut dyn SurveyGroups) -> SurveyResult {
     let mut groups = Vec::new();
     source.survey(&mut |view| groups.push(GroupHealth::of(&view))).await?;
     Ok(Arc::new(GroupList::new(groups)))
 }
 
-/// Surveys until the last receiver is dropped. Must be called within a tokio runtime.
+/// Reads the health of all Raft groups periodically, until the last receiver is dropped. Must be
+/// called within a tokio runtime.
 #[must_use]
 pub fn follow(mut source: Box<dyn SurveyGroups>) -> watch::Receiver<SurveyResult> {
     let (sender, receiver) = watch::channel(Err("reading the groups".to_owned()));

@@ -1,7 +1,7 @@
 //! What only the parent of a node can do to it: kill, restart and pause it, or stop its clock.
 //!
-//! The hub asks a [`Launcher`] without knowing which one it is; its capabilities say what it cannot do. A node runs at most once at
-//! a time, and starts again only after it has closed its store.
+//! The hub asks a [`Launcher`] without knowing which one it is; its capabilities say what it cannot
+//! do. A node runs at most once at a time, and starts again only after it has closed its store.
 
 use std::sync::Arc;
 
@@ -29,7 +29,8 @@ pub struct Origin {
     pub data_dir: String,
 }
 
-/// Starts nodes and ends them. What has a default is for launchers that can do it; the hub asks the capabilities first.
+/// Starts nodes and ends them. What has a default is for launchers that can do it; the hub asks the
+/// capabilities first.
 pub trait Launcher: Send + 'static {
     /// What can be done.
     fn capabilities(&self) -> Capabilities;
@@ -99,11 +100,12 @@ pub trait Launcher: Send + 'static {
         }
     }
 
-    /// Starts a node that does not run, or one that is ending once it has ended. `epoch` is its last known start.
+    /// Starts a node that does not run, or one that is ending once it has ended. `epoch` is its
+    /// last known start.
     fn restart(&mut self, _node: NodeId, _epoch: Option<Epoch>) {}
 
-    /// Starts a new node that knows no members yet, and gives the address at which its peers reach it. `None`: nodes are
-    /// started elsewhere. An error says why not.
+    /// Starts a new node that knows no members yet, and gives the address at which its peers reach
+    /// it. `None`: nodes are started elsewhere. An error says why not.
     fn add(&mut self, _node: NodeId) -> Result<Option<String>, String> {
         Ok(None)
     }

@@ -1,7 +1,7 @@
-//! The interface between the hub and an engine: one [`NodeHandle`] for each member.
+//! Defines [`NodeHandle`], through which a session observes a member and sends requests to it.
 //!
-//! Every engine can be observed. [`ServeClients`], [`Administer`], [`InjectFaults`], [`BackUp`] and [`KeepJournal`] are optional, and
-//! the capabilities of a session follow from those that its members have.
+//! Every engine can be observed. Requests are optional: each member declares the kinds that it
+//! supports in its [`MemberCapabilities`], which limit the capabilities of the session.
 
 use std::future::ready;
 use std::pin::Pin;
@@ -25,30 +25,30 @@ use crate::model::{
 use crate::raft::{Epoch, Index, MemberChange, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
 
-/// Why nothing can be changed in a cluster whose engine can only be observed.
+/// The error message for an attempt to change a read-only cluster.
 pub const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
-/// Why a session does not change the members of another engine.
+/// The error message for a membership change that must be made with `raft-tui ctl member`.
 pub const MEMBERS_BY_CTL: &str =
     "change the members of this cluster with `raft-tui ctl member`, which shows its plan first";
 
-/// Who a member is. It stays the same until the member restarts.
+/// The properties of a member that stay fixed until it restarts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberIdentity {
     pub node: NodeId,
-    /// The id and the name of its cluster.
+    /// The ID and name of the member's cluster.
     pub cluster: Option<(u128, String)>,
     pub epoch: Epoch,
-    /// The version that it runs; empty if unknown.
+    /// The member's software version, or empty if unknown.
     pub version: String,
-    /// The name of its state machine's commands.
+    /// The name of the state machine's command set.
     pub machine: Option<String>,
-    /// What the console may do there.
+    /// The access level that the member grants to the console.
     pub access: Access,
-    /// Whether it accepts faults.
+    /// Whether fault injection is enabled on the member.
     pub chaos: bool,
-    /// Whether its cluster was created with fault injection allowed.
+    /// Whether the cluster was created with fault injection allowed.
     pub chaos_allowed: bool,
     pub members: Vec<Member>,
 }
@@ -58,82 +58,83 @@ pub struct MemberIdentity {
 pub struct MemberState {
     pub id: NodeId,
     pub run_state: RunState,
-    /// `None` while it is starting.
+    /// The member's Raft state, or `None` while the member is starting.
     pub report: Option<NodeReport>,
     pub own: Option<OwnReport>,
-    /// Its cluster time, in microseconds.
+    /// The member's cluster time, in microseconds.
     pub now_us: u64,
-    /// Injected faults, and what they do to links.
+    /// The injected faults that are active on the member.
     pub faults: Vec<FaultView>,
     pub links: Vec<LinkState>,
     pub alarms: Vec<Alarm>,
-    /// The members that it knows, itself included.
+    /// The cluster's members as known to this member, including itself.
     pub members: Vec<Member>,
-    /// Their names, if the engine has any.
+    /// The display names of the members, if the engine names them.
     pub labels: Vec<(NodeId, MemberLabel)>,
-    /// Recent revisions of its data, newest first, if the engine has any.
+    /// Recent revisions of the member's data, newest first. Empty if the engine has no revisions.
     pub revisions: Vec<RevisionSample>,
-    /// `None` for raft-tui's own nodes.
+    /// Additional state of an external engine's member, or `None` for native nodes.
     pub polled: Option<PolledState>,
-    /// Events that its observers were too slow for.
+    /// The number of events dropped because the member's observers were too slow.
     pub dropped_details: u64,
     pub surroundings: Surroundings,
     pub sent: Vec<SentMessage>,
     pub tail: Arc<[LogEntry]>,
 }
 
-/// The part of a member's state that only other engines have.
+/// The state that only members of external, polled engines have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolledState {
-    /// Equal values prove that two states come from one Raft group.
+    /// Identifies the Raft group. Two states with the same value come from the same group.
     pub group: u64,
-    /// The address may also lead to other members, as that of a load balancer does.
+    /// Whether the address may also lead to other members, for example through a load balancer.
     pub is_shared_address: bool,
-    /// The members whose address is a guess.
+    /// The members whose addresses were guessed instead of reported.
     pub guessed: Vec<NodeId>,
     pub peers: Vec<(NodeId, PeerContact)>,
 }
 
 impl MemberState {
-    /// What this member reports about its contact with another.
+    /// Returns what this member reports about its contact with `peer`.
     #[must_use]
     pub fn contact_with(&self, peer: NodeId) -> Option<PeerContact> {
         self.polled.as_ref()?.peers.iter().find(|(id, _)| *id == peer).map(|(_, contact)| *contact)
     }
 }
 
-/// All that is known about a member at one moment.
+/// A snapshot of everything that the console knows about a member.
 #[derive(Clone, Debug)]
 pub struct Sighting {
     pub connection: ConnectionState,
     pub identity: Option<Arc<MemberIdentity>>,
-    /// Its last state, which may be from before a restart.
+    /// The member's last reported state, which may predate a restart.
     pub state: Option<Arc<MemberState>>,
-    /// When it last answered.
+    /// The time at which the member last responded.
     pub heard_at: Option<Instant>,
-    /// `state` shows the member as it was at this moment or later.
+    /// The member's reported state is at least as recent as this time.
     pub current_at: Option<Instant>,
     /// False for a node in this process.
     pub is_remote: bool,
     pub round_trip_us: Option<u64>,
-    /// Bytes exchanged with it so far.
+    /// The total number of bytes exchanged with the member.
     pub bytes: u64,
 }
 
 impl Sighting {
-    /// What it reported last.
+    /// Returns the member's latest report.
     #[must_use]
     pub fn report(&self) -> Option<&NodeReport> {
         self.state.as_ref()?.report.as_ref()
     }
 }
 
-/// The reply to a request, or why there is none.
+/// A member's reply to a request, or the error that prevented a reply.
 pub type Answered = Result<NodeReply, RequestError>;
 
-/// A request that is under way.
+/// A future for the reply to an in-flight request.
 pub trait Asked: Future<Output = Answered> + Send + Unpin {
-    /// Ends the wait, and says what is known by then. `None`: the node answers by itself when time is up, so wait for that.
+    /// Stops waiting for the reply, and returns the outcome as far as it is known. Returns `None`
+    /// if the node enforces the timeout itself, in which case the caller should keep waiting.
     fn give_up(&mut self) -> Option<Answered>;
 
     /// Whether the request is still waiting for a connection.
@@ -142,31 +143,32 @@ pub trait Asked: Future<Output = Answered> + Send + Unpin {
     }
 }
 
-/// Observing a member. No method blocks.
+/// A handle for observing one member and sending requests to it. No method blocks.
 pub trait NodeHandle: Send + Sync + 'static {
     fn sighting(&self) -> Sighting;
 
-    /// The term in which it calls itself leader, if it does and is reachable.
+    /// Returns the member's term if it is reachable and claims to be the leader.
     fn leads(&self) -> Option<Term> {
         let sighting = self.sighting();
         let report = sighting.report().filter(|_| sighting.connection == ConnectionState::Live)?;
         (report.role == Some(Role::Leader)).then_some(report.term.unwrap_or_default())
     }
 
-    /// What has happened on it since the last call.
+    /// Returns the member's events since the previous call.
     fn take_events(&self) -> Vec<NodeEvent> {
         Vec::new()
     }
 
-    /// Sets how much it should stream.
+    /// Sets the level of detail that the member streams to the console.
     fn follow(&self, _detail: FollowDetail) {}
 
-    /// Ready when something happens on it, or it is lost; `None` if the hub has to keep looking.
+    /// Returns a future that resolves when the member has a new event or disconnects. Returns
+    /// `None` if the member must be polled for changes instead.
     fn news(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
-    /// Asks for its present state, where a sighting may be older.
+    /// Asks the member to report its current state immediately.
     fn refresh(&self) {}
 
     fn clients(&self) -> Option<&dyn ServeClients> {
@@ -200,7 +202,8 @@ pub trait ServeClients {
     fn translate(&self, translation: Translation) -> Box<dyn Asked>;
 }
 
-/// Changing the leader and the members. With a [`Precondition`], the member refuses if it has changed since.
+/// Changing the leader and the members. With a [`Precondition`], the member refuses if it has
+/// changed since.
 pub trait Administer {
     fn arm(&self, access: Access, duration_ms: u64, reason: String) -> Box<dyn Asked>;
     fn disarm(&self) -> Box<dyn Asked>;
@@ -254,7 +257,7 @@ pub(super) enum NodeRequest {
     Journal,
 }
 
-/// A request that counts as sent from the start.
+/// A reply future for a request that is assumed to have reached the member.
 struct Sent(BoxFuture<'static, Answered>);
 
 impl Future for Sent {
@@ -314,7 +317,7 @@ impl dyn NodeHandle {
         asked.unwrap_or_else(|| unsupported(READ_ONLY))
     }
 
-    /// Sends a request once, and gives up after `within`.
+    /// Sends a request once, and gives up if no reply arrives in time.
     pub(super) fn ask(
         &self,
         request: NodeRequest,
@@ -330,7 +333,7 @@ impl dyn NodeHandle {
         })
     }
 
-    /// A launcher's capabilities, without those for which this member lacks a trait.
+    /// Disables the session capabilities that this member does not support.
     pub(super) fn restrict(&self, mut capabilities: Capabilities) -> Capabilities {
         const NO: Can = Can::No(READ_ONLY);
         if self.clients().is_none() {

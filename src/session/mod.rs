@@ -1,11 +1,8 @@
-//! Holds a cluster: one hub over its members, whichever engine they run and whoever starts them.
+//! Connects a console or a program to a cluster, regardless of its engine or who started it.
 //!
-//! ```text
-//!   Session ◄──► hub/ ──► member.rs ────► an engine's members
-//!                 └─────► launcher.rs ──► their parent, if this process started them
-//! ```
-//!
-//! Every session works in the same way, and differs only in its capabilities.
+//! A [`Session`] sends operations to a coordinator task, the hub. The hub reaches each member
+//! through a [`member::NodeHandle`], and controls processes through a [`launcher::Launcher`]. All
+//! sessions work in the same way, and differ only in their capabilities.
 
 pub mod clock;
 pub mod groups;
@@ -30,7 +27,7 @@ pub use hub::FaultsLast;
 pub use hub::backups::{BackupError, BackupSpec, Backups};
 pub use hub::clients::SessionClients;
 
-/// The most nodes that are started for one session.
+/// The maximum number of nodes that one session starts.
 pub const NODES_MAX: u64 = 25;
 
 /// A cluster as a console or a program holds it.
@@ -81,7 +78,7 @@ impl Session {
     }
 }
 
-/// Ends with the session; tells whether a node stopped on a broken rule.
+/// A handle for awaiting the shutdown of a session.
 pub struct Guard {
     hub: tokio::task::JoinHandle<Option<HaltReason>>,
 }
@@ -91,33 +88,22 @@ impl Guard {
         Self { hub }
     }
 
-    /// Waits until all that the session held has ended: nodes have stopped, stores and connections are closed. Gives the
-    /// worst trouble of any node.
+    /// Waits until the session's nodes have stopped and its stores and connections are closed.
+    /// Returns the most severe reason for which a node halted unexpectedly, if any.
     pub async fn ended(self) -> Option<HaltReason> {
         self.hub.await.unwrap_or(Some(HaltReason::Violation))
     }
 }
 
-/// Why a cluster cannot be started.
+/// An error from starting a cluster or attaching to one.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A number that makes no cluster.
+    /// The requested number of nodes is out of range.
     #[error("a cluster cannot have {nodes} nodes here; --nodes takes 1 to {max}")]
-    Nodes {
-        /// What was asked for.
-        nodes: u64,
-        /// The most that can be.
-        max: u64,
-    },
-    /// The folder holds another cluster than the one asked for.
+    Nodes { nodes: u64, max: u64 },
+    /// The data directory contains a cluster with a different number of nodes.
     #[error("{path} contains a cluster of {found} nodes, not {wanted}: use --nodes {found}, or another --data-dir")]
-    OtherMembers {
-        path: PathBuf,
-        /// How many members it has.
-        found: u64,
-        /// How many were asked for.
-        wanted: u64,
-    },
+    OtherMembers { path: PathBuf, found: u64, wanted: u64 },
     /// The endpoints belong to more than one cluster.
     #[error(
         "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; `status` shows the difference"
@@ -125,54 +111,54 @@ pub enum ClusterError {
     SeveralClusters { one: String, other: String },
     #[error("{why}")]
     UncertainCluster { why: String },
-    /// Somebody else has the folder open.
+    /// Another process is using the data directory.
     #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
     Locked { path: PathBuf },
-    /// The folder is there, but it is no cluster's.
+    /// The data directory contains files, but no cluster.
     #[error("{path} is not empty and does not contain a cluster; choose an empty or new directory with --data-dir")]
     NotOurs { path: PathBuf },
-    /// Whoever is on this machine could put something there.
+    /// The data directory is world-writable.
     #[error("anyone can write to {path}: chmod 700 it, or choose another --data-dir")]
     Open { path: PathBuf },
-    /// A newer program made it.
+    /// The data directory was written in a newer format than this release supports.
     #[error("{path} has format {found}, this raft-tui reads up to {supported}; use the newer release that wrote it")]
     Newer {
         path: PathBuf,
         found: u32,
-        /// The newest that can be read.
+        /// The newest format version that this release can read.
         supported: u32,
     },
-    /// `cluster.toml` cannot be understood.
+    /// `cluster.toml` or `ports.toml` cannot be parsed.
     #[error("{path}: {why}")]
     Unreadable { path: PathBuf, why: String },
-    /// The list of the nodes' stores cannot be used.
+    /// The file that records the identity of each node's store cannot be opened.
     #[error(transparent)]
     Stores(#[from] StorageError),
-    /// Processes cannot share memory.
+    /// In-memory storage was requested for nodes that run as separate processes.
     #[error("node processes must keep their logs on disk: omit --memory")]
     MemoryProcesses,
-    /// Servers of another engine respond, but none reports a Raft state.
+    /// The servers of an external engine respond, but none reports a Raft state.
     #[error("no Raft state can be read at {why}")]
     NoState {
-        /// What each address replied.
+        /// The reply from each address.
         why: String,
     },
-    /// Nobody to attach to.
+    /// No node responds at any of the addresses.
     #[error("no node is reachable at {why}")]
     NoAnswer {
-        /// What went wrong at each address.
+        /// The connection error for each address.
         why: String,
     },
-    /// Somebody is there, and does not let this console in.
+    /// All nodes rejected the console's connection.
     #[error("access denied: {why}")]
     NotLetIn {
-        /// What each address said.
+        /// The reason that each node gave for the rejection.
         why: String,
     },
     /// A file operation failed.
     #[error("{doing} {path}: {source}")]
     Io {
-        /// What was being done.
+        /// The operation that failed, such as "reading".
         doing: &'static str,
         path: PathBuf,
         #[source]

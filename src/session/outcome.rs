@@ -1,7 +1,6 @@
-//! What an operation of a client came to, as one of three: it took effect, it certainly did not, or nobody knows (paper §8).
+//! Classifies a client operation as successful, failed or indeterminate (Raft paper, §8).
 //!
-//! Kept true: what was sent and not answered is never called a failure.
-//! Not here: how it is asked (`handle.rs`), how it is written for programs (`cli/headless/outcome.rs`).
+//! A request that was sent but not answered is indeterminate, and is never reported as failed.
 
 use bytes::Bytes;
 
@@ -13,38 +12,38 @@ use crate::model::{Answer, Level, Operation, RefusalCode};
 use crate::node::ClientOutcome;
 use crate::raft::{Index, NodeId, Term};
 
-/// What an operation came to.
+/// The outcome of a client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperationOutcome {
     Ok {
         reply: Bytes,
-        /// What the reply says.
+        /// The decoded reply.
         value: ReplyValue,
-        /// Of a compare-and-swap: whether it has swapped.
+        /// Whether a compare-and-swap replaced the value. `None` for other commands.
         swapped: Option<bool>,
-        /// Of which term the entry is; none for a read.
+        /// The term of the write's log entry, or `None` for a read.
         term: Option<Term>,
-        /// Where in the log.
+        /// The log index at which the operation took effect.
         index: Index,
-        /// Who answered a read.
+        /// The node that served a read.
         node: Option<NodeId>,
     },
-    /// It certainly had no effect.
+    /// The operation definitely had no effect.
     Fail {
         code: RefusalCode,
-        /// Why, safe to print.
+        /// The reason for the failure, sanitized for printing.
         why: String,
     },
-    /// It may take effect later, or never.
+    /// The operation may or may not take effect.
     Info {
         code: RefusalCode,
-        /// Why nothing is known, safe to print.
+        /// The reason why the outcome is unknown, sanitized for printing.
         why: String,
     },
 }
 
 impl OperationOutcome {
-    /// What asking came to, in a cluster whose machine has these commands.
+    /// Classifies the result of a request. `commands` decodes the state machine's reply.
     #[must_use]
     pub fn of(asked: AskResult, commands: &dyn CommandSet) -> Self {
         match asked {
@@ -62,7 +61,7 @@ impl OperationOutcome {
         }
     }
 
-    /// It has reached nobody.
+    /// Returns the failure of a request that was never sent.
     #[must_use]
     pub fn not_sent(why: &str) -> Self {
         Self::Fail { code: RefusalCode::Unreachable, why: why.into() }
@@ -92,7 +91,7 @@ impl OperationOutcome {
         }
     }
 
-    /// As the end of an operation in a history.
+    /// Converts the outcome to the event that completes the operation in a client history.
     #[must_use]
     pub fn what(&self) -> HistoryEvent {
         match self {
@@ -103,7 +102,7 @@ impl OperationOutcome {
     }
 }
 
-/// The operation that asks this of a key.
+/// Returns the session operation that performs `call` on `key`.
 #[must_use]
 pub fn operation(key: Bytes, call: Call, via: Option<NodeId>) -> Operation {
     match call.encode(key) {

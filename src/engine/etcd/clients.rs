@@ -1,6 +1,7 @@
 //! Translates the console's key-value commands into etcd's `Put`, `DeleteRange`, `Txn` and `Range`.
 //!
-//! etcd reports revisions, and not the index of a write's entry. Outcomes therefore have the index zero, which no entry has.
+//! etcd reports revisions, and not the index of a write's entry. Outcomes therefore have the index
+//! zero, which no entry has.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition};
 use crate::session::member::{Asked, ServeClients, asked, unsupported};
 
-/// A leader that is cut off holds a request for seven seconds, by which time another member leads.
+/// The request timeout. A partitioned etcd leader would hold a request for seven seconds, by which
+/// time there is a new leader.
 const REQUEST_WITHIN: Duration = Duration::from_secs(2);
 
 /// The values of `Compare.target`.
@@ -29,7 +31,8 @@ const TARGET_VALUE: i32 = 3;
 
 const COMMANDS: &str = "on etcd, the commands are SET, DELETE, CAS, GET and LIST";
 
-/// The first key after all that start with `prefix`. A zero byte stands for the end of all keys.
+/// Returns the smallest key that is greater than all keys with `prefix`. In etcd, a single zero
+/// byte means that there is no upper bound.
 fn prefix_end(prefix: &[u8]) -> Bytes {
     prefix
         .iter()
@@ -85,7 +88,7 @@ impl Api {
             KvQuery::Get { key } => KeyRange { key: self.key(key), ..range },
             KvQuery::List { prefix, limit } => {
                 let start = self.key(prefix);
-                // etcd refuses an empty key, and takes the limit 0 for none.
+                // etcd rejects an empty key, and treats a limit of 0 as unlimited.
                 KeyRange {
                     range_end: prefix_end(&start),
                     key: start.max(Bytes::from_static(&[0])),

@@ -1,12 +1,12 @@
-//! The folder of a cluster: who its members are, and a lock for as long as it is open.
+//! Creates, validates and locks the data directory of a local cluster.
 //!
-//! `cluster.toml` is written before any node is formatted, and once more when all have been; below it each node has a folder of
-//! its own. A folder that is somebody else's, in use, or of another cluster is refused and left as it is. `peers` remembers the
-//! stores of the nodes (`storage/peer_stores.rs`), so that one that was wiped or rolled back does not come back as if it had promised
-//! nothing; without `peers`, `cluster.toml` still says that it had a store.
+//! Each node has a subdirectory. `cluster.toml` is written before any node is initialized, and
+//! again once all have been. A directory that contains unrelated files, is in use, or belongs to a
+//! different cluster is rejected before any data is written.
 //!
-//! Kept true: nothing is written before everything has been checked; a node is made once.
-//! Not here: what is in a node's folder (`storage/`).
+//! A node is initialized only once, because a wiped or rolled-back node has forgotten its votes.
+//! The `peers` file records each node's store to detect this. If `peers` is lost, `cluster.toml`
+//! still records which nodes had a store.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -31,10 +31,11 @@ use crate::util::{durable, random, sync};
 /// The format of `cluster.toml` that this program writes, and the newest it reads.
 const FORMAT: u32 = 1;
 
-/// The bit of a cluster's number that allows faults to be injected into its processes: this folder is for learning.
+/// The bit of the cluster ID that allows fault injection. It is always set, because local clusters
+/// are meant for experiments.
 const FAULTS_ALLOWED: u128 = 1;
 
-/// How the names of temporary folders begin.
+/// The name prefix of temporary data directories.
 const TEMPORARY: &str = "raft-tui-";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,12 +45,12 @@ struct ClusterToml {
     /// A random 128-bit number in hexadecimal.
     cluster_id: String,
     nodes: u64,
-    /// Nodes that have been made, by number: one that comes without its store must not come back as new.
+    /// The IDs of the initialized nodes. These nodes must not start with an empty store.
     #[serde(default)]
     made: Vec<u64>,
 }
 
-/// `cluster.toml`, and what it says.
+/// The path and contents of `cluster.toml`.
 #[derive(Debug)]
 struct ClusterFile {
     path: PathBuf,
@@ -61,7 +62,8 @@ impl ClusterFile {
         sync::lock(&self.toml).made.contains(&node.0)
     }
 
-    /// Nodes have stores now. The first ones are noted when all of them have, so that a new cluster writes this once.
+    /// Records that the nodes have stores. Nothing is written until all initial nodes have one, so
+    /// that a new cluster needs only one write.
     fn note_made(&self, nodes: &[NodeId]) -> io::Result<()> {
         let mut toml = sync::lock(&self.toml);
         let is_whole = (1..=toml.nodes).all(|first| nodes.contains(&NodeId(first)));
@@ -78,11 +80,12 @@ impl ClusterFile {
     }
 }
 
-/// What `ports.toml` says: where the processes of the cluster listen on loopback, in the order of their ids.
+/// The contents of `ports.toml`: the loopback ports of the node processes, ordered by node ID.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ports {
-    /// All nodes have been made: one that comes without its store must not come back as new.
+    /// Whether all initial nodes have been initialized, after which none may start with an empty
+    /// store.
     pub(super) bootstrapped: bool,
     pub(super) peer: Vec<u16>,
     pub(super) control: Vec<u16>,
@@ -102,29 +105,29 @@ impl Ports {
 #[derive(Debug)]
 pub struct Folder {
     pub path: PathBuf,
-    /// Random; every store of the cluster carries it.
+    /// The random cluster ID, which is recorded in every node's store.
     pub cluster_id: u128,
     file: Arc<ClusterFile>,
-    /// The stores of its nodes, as far as they ran in this process.
+    /// The identities of the stores that in-process nodes have opened.
     stores: Arc<PeerStores>,
-    /// How many nodes it began with.
+    /// The initial number of nodes.
     nodes: u64,
-    /// These were made as processes.
+    /// Whether the initial nodes were bootstrapped as child processes.
     had_processes: bool,
-    /// Held for as long as the folder is open.
+    /// The lock file, held while the directory is in use.
     _lock: File,
-    /// Removed with this value.
+    /// Deletes a temporary data directory when dropped.
     temporary: Option<tempfile::TempDir>,
 }
 
 impl Folder {
-    /// Opens or makes the folder of a cluster of so many nodes. `None`: the cluster needs none.
+    /// Opens or creates the data directory of a cluster. Returns `None` for an in-memory cluster.
     pub fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
         match disks {
             Disks::Memory => Ok(None),
             Disks::Folder(path) => Self::open_at(path.clone(), nodes, None).map(Some),
             Disks::Temporary => {
-                // What cannot be swept is no trouble of this cluster.
+                // Stale temporary directories are removed in the background, ignoring errors.
                 let temporary = durable::temp_dir();
                 let made = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&temporary);
                 let made = made.map_err(io_error("creating a temporary directory in", &temporary))?;
@@ -134,7 +137,7 @@ impl Folder {
         }
     }
 
-    /// The nodes that were added to the first `nodes` since, and have folders here.
+    /// Returns the nodes that were added after the initial `nodes` and have a subdirectory.
     pub(super) fn added(&self, nodes: u64) -> Vec<NodeId> {
         let entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
         let id = |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix("node-")?.parse().ok().map(NodeId);
@@ -143,20 +146,20 @@ impl Folder {
         added
     }
 
-    /// Where it is, and whether it stays.
+    /// Returns the path for display, with a note if the directory is temporary.
     #[must_use]
     pub fn shown(&self) -> String {
         let path = self.path.display();
         if self.temporary.is_some() { format!("{path} (removed on exit)") } else { path.to_string() }
     }
 
-    /// The ports that its processes have, if it ever had processes.
+    /// Returns the saved ports, if the cluster has ever run as child processes.
     pub(super) fn ports(&self) -> Result<Option<Ports>, ClusterError> {
         Ports::read(&self.path)
     }
 
-    /// What a node is known to have had in its folder. One that comes without it must not come back as new: it has forgotten
-    /// its votes.
+    /// Returns what is known about a node's previous store. A node that has lost its store must not
+    /// start afresh, because it has forgotten its votes.
     pub(super) fn former(&self, node: NodeId) -> Option<Former> {
         let known = self.stores.get(node).map(|known| Former {
             store: Some(known.store),
@@ -166,7 +169,7 @@ impl Folder {
         known.or_else(|| was_made().then_some(Former { store: None, epoch: Epoch::ZERO }))
     }
 
-    /// Damages a file of a node that has ended; says where.
+    /// Corrupts a file of a stopped node, and returns a description of the damage.
     pub(super) fn flip_byte(&self, node: NodeId, file: StoredFile) -> Result<String, String> {
         let dir = node_dir(&self.path, node);
         match file {
@@ -175,7 +178,7 @@ impl Folder {
         }
     }
 
-    /// Opens the store of a node in this process, and remembers it.
+    /// Returns a function that opens an in-process node's store and records its identity.
     pub(super) fn store(
         &self,
         identity: Identity,
@@ -186,7 +189,7 @@ impl Folder {
         move || {
             let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
             let (store, epoch) = storage.store();
-            // Nobody else starts this folder, so the epoch alone tells an older copy.
+            // Only this process starts the node, so the epoch is enough to detect an older copy.
             let met = PeerStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
             stores.remember(identity.node, &met)?;
             let made: Vec<_> = stores.list().into_iter().map(|(node, _)| node).collect();
@@ -196,7 +199,7 @@ impl Folder {
         }
     }
 
-    /// Keeps them, and that the first nodes were made, if they were.
+    /// Saves the ports, and marks the initial nodes as initialized if they have been bootstrapped.
     pub(super) fn keep_ports(&self, ports: &Ports) -> Result<(), ClusterError> {
         let path = self.path.join("ports.toml");
         write(&path, ports).map_err(io_error("writing", &path))?;
@@ -251,7 +254,7 @@ fn io_error<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -
     move |source| ClusterError::Io { doing, path: path.to_owned(), source }
 }
 
-/// An existing folder is a cluster's, or empty.
+/// Checks that an existing directory is empty or contains a cluster, and is not world-writable.
 fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
     let entries = fs::read_dir(path).map_err(io_error("reading", path))?;
     let foreign = entries.flatten().any(|entry| {
@@ -267,14 +270,15 @@ fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Removes temporary folders of clusters whose process was killed before it could do so: those that are ours, and whose
-/// locks are free.
+/// Removes the temporary directories left behind by killed consoles. Only unlocked directories of
+/// the current user are removed.
 fn sweep(temporary: &Path) -> Option<()> {
     for entry in fs::read_dir(temporary).ok()?.flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         let is_ours =
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
-        // A folder that is being made has no `cluster.toml` before it is locked.
+        // A new directory is safe from removal, because it is locked before `cluster.toml` is
+        // written.
         if is_ours && name.to_string_lossy().starts_with(TEMPORARY) && path.join("cluster.toml").is_file() {
             remove_if_free(&path);
         }
@@ -285,7 +289,7 @@ fn sweep(temporary: &Path) -> Option<()> {
 fn remove_if_free(path: &Path) -> Option<()> {
     let inside = fs::read_dir(path).ok()?.flatten().map(|entry| entry.path().join("lock"));
     let locks = std::iter::once(path.join("lock")).chain(inside.filter(|lock| lock.exists()));
-    // Nodes that run as processes may outlive who started them for a moment.
+    // Check the nodes' locks too, because node processes can briefly outlive their parent.
     let held: Option<Vec<_>> = locks.map(|lock| File::open(lock).ok().filter(|lock| lock.try_lock().is_ok())).collect();
     held.and_then(|_| fs::remove_dir_all(path).ok())
 }
@@ -307,7 +311,7 @@ fn lock(path: &Path) -> Result<File, ClusterError> {
 }
 
 fn read(file: &Path, text: &str) -> Result<ClusterToml, ClusterError> {
-    // The format alone first: what a newer one holds besides is not ours to judge.
+    // Check the format version first, because a newer format may contain unknown fields.
     let table: toml::Table = text.parse().map_err(|error| unreadable(file, text, &error))?;
     let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
     let found = u32::try_from(format).unwrap_or(u32::MAX);
@@ -317,7 +321,7 @@ fn read(file: &Path, text: &str) -> Result<ClusterToml, ClusterError> {
     toml::from_str(text).map_err(|error| unreadable(file, text, &error))
 }
 
-/// Nobody writes these files by hand.
+/// The advice for a damaged cluster file, which is not meant to be edited by hand.
 const RESTORE: &str = "restore the file from a backup";
 
 fn unreadable(path: &Path, text: &str, error: &toml::de::Error) -> ClusterError {

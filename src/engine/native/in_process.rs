@@ -1,8 +1,7 @@
-//! A cluster in this process: real nodes with their own disks as tokio tasks, over the mesh, on a clock that can stop,
-//! slow down and run faster.
+//! Runs a cluster in this process, with each node as a tokio task on an in-memory network.
 //!
-//! Kept true: a node has at most one start at a time; the next begins when the former has closed its store.
-//! Not here: the node itself (`node/`), the network (`transport/mesh.rs`).
+//! The cluster clock can be stopped, slowed down and sped up. A node restarts only after its
+//! previous incarnation has closed its store.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -43,10 +42,10 @@ use crate::transport::net::BoxFuture;
 use crate::transport::timer::Timer;
 use crate::util::sync::lock;
 
-/// Why time cannot go back.
+/// The refusal for operations that require a simulated cluster, such as rewinding.
 pub const NOT_SIMULATED: Can = Can::No("only a simulated cluster can do that: raft-tui sim --screen");
 
-/// Everything, but what only processes can do.
+/// The capabilities of an in-process cluster, whose nodes cannot be paused individually.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Can::Yes,
     restart: Can::Yes,
@@ -66,23 +65,23 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 /// The name of the cluster.
 const NAME: &str = "demo";
 
-/// Cluster time is never faster than so many times real time.
+/// The maximum factor by which cluster time can run faster than real time.
 const PACE_MAX: u32 = 10;
 
-/// … and never slower than one in so many.
+/// The maximum factor by which cluster time can run slower than real time.
 const PACE_MIN: u32 = 1_000;
 
-/// Real time between two reports of dropped messages.
+/// The real-time interval between reports of dropped messages.
 const DROPS_EVERY: Duration = Duration::from_secs(1);
 
-/// Real time that nodes get to close their stores at the end.
+/// How long shutdown waits for the nodes to close their stores.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Observations that wait to be told.
+/// The capacity of the queue of node events.
 const OBSERVED_MAX: usize = 8_192;
 
-/// Starts a cluster in this process; it runs until the session asks it to quit or is dropped. Must be called within a
-/// tokio runtime.
+/// Starts a cluster in this process. It runs until the session quits or is dropped. Must be called
+/// within a tokio runtime.
 pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
@@ -104,7 +103,7 @@ pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
     Ok(Hub::new(hub, Box::new(tasks)).serve())
 }
 
-/// The mesh with the rules of each node's place in it: what one node cuts does not pass, whatever the other says.
+/// The in-memory network and each node's link rules. A link is cut if either end cuts it.
 struct Places {
     mesh: Mesh,
     rules: Mutex<BTreeMap<NodeId, Rules>>,
@@ -177,31 +176,31 @@ impl Network for Place {
     }
 }
 
-/// A node of this process, through its starts.
+/// The state of an in-process node that persists across its restarts.
 struct Task {
     service: Arc<HostedNode>,
     handle: Arc<dyn NodeHandle>,
     memory: MemoryDisk,
-    /// Its present start, if it was not asked to end.
+    /// The running node, or `None` once it has been asked to stop.
     incarnation: Option<driver::Handle<Caller>>,
-    /// Counts its starts in this run.
+    /// The number of times that the node has been started in this session.
     starts: u64,
-    /// It was asked to end and has not closed its store yet.
+    /// Whether the node has been asked to stop, but has not closed its store yet.
     ending: bool,
-    /// It is to be started again when it has.
+    /// Whether to restart the node once it has closed its store.
     again: bool,
 }
 
-/// Which start of which node ended, and how.
+/// The ID, start count and exit reason of a node that has stopped.
 type End = (NodeId, u64, Ended);
 
-/// What tasks outside of [`Tasks`] look up; nodes may be added later.
+/// A map that is shared with background tasks, and that grows when nodes are added.
 type Shared<K, V> = Arc<Mutex<BTreeMap<K, V>>>;
 
 struct Tasks {
     spec: Spec,
     session: u128,
-    /// Without faults.
+    /// The link rules without any faults.
     clean: Rules,
     handles: Shared<String, Arc<dyn NodeHandle>>,
     services: Shared<NodeId, Arc<HostedNode>>,
@@ -256,7 +255,7 @@ impl Tasks {
         tasks
     }
 
-    /// Makes the place of a node, which does not run yet.
+    /// Registers a node without starting it.
     fn make(&mut self, id: NodeId) {
         let task = Task::new(id, self);
         lock(&self.handles).insert(id.to_string(), Arc::clone(&task.handle));
@@ -289,7 +288,7 @@ impl Tasks {
             }),
             dropped: Arc::clone(&service.dropped),
             trace: self.spec.trace.as_ref().map(|sink| sink.for_node(id)),
-            // All run this very program, and the log version is the newest.
+            // All nodes run this executable, so they all support the newest log version.
             versions: Box::new(BTreeMap::new),
         });
         task.starts += 1;
@@ -325,7 +324,8 @@ impl Tasks {
                 let (dir, events) = (node_dir(&folder.path, id), task.service.events.clone());
                 Box::new(move |sleep| {
                     let store = open()?;
-                    // From here on the folder is known to be ours.
+                    // Open the journal only after the store has confirmed that the directory
+                    // belongs to this node.
                     events.open_journal(id, &dir);
                     Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
                 })
@@ -349,7 +349,7 @@ impl Tasks {
             Stop::Crash => task.service.journal_run_state(RunState::Crashed { at_us }),
             Stop::Shutdown => task.service.journal_shutdown(),
         }
-        // A memory disk forgets what was not synced, as a real one may.
+        // In a crash, an in-memory disk loses its unsynced writes, as a real disk can.
         if how == Stop::Crash {
             task.memory.crash(|_| Survival::Lost);
         }
@@ -373,7 +373,8 @@ impl Tasks {
         }
     }
 
-    /// Faster than real time only while an election timeout stays above 20 times the sync p99: gives that, if it does not.
+    /// Returns the p99 sync latency if the disk is too slow for an accelerated `pace`. An election
+    /// timeout must last at least 20 syncs.
     fn slow_sync_us(&self, pace: Pace) -> Option<u64> {
         if pace.cluster <= pace.real {
             return None;
@@ -385,7 +386,7 @@ impl Tasks {
     }
 }
 
-/// Whether the clock of a cluster in this process can run so fast or slowly.
+/// Checks that the pace is within the supported range.
 pub(super) fn check_pace(Pace { cluster, real }: Pace) -> Result<(), String> {
     if cluster == 0 || real == 0 || cluster > PACE_MAX * real || real > PACE_MIN * cluster {
         return Err(format!("the pace must be from 1/{PACE_MIN} to {PACE_MAX}; try 1/5"));
@@ -393,7 +394,7 @@ pub(super) fn check_pace(Pace { cluster, real }: Pace) -> Result<(), String> {
     Ok(())
 }
 
-/// The members that a node knows when it starts for the first time: one that is added later knows nobody.
+/// Returns a node's initial configuration. A node that is added later starts with no known members.
 fn first_members(id: NodeId, spec: &Spec) -> Configuration {
     if id.0 <= spec.nodes { Configuration::first(spec.nodes) } else { Configuration::unknown() }
 }
@@ -433,7 +434,7 @@ impl Task {
     }
 }
 
-/// Tells what nodes observe and which messages rules dropped, for as long as there are nodes.
+/// Forwards node events and reports of dropped messages until the cluster shuts down.
 async fn tell(mut observed: mpsc::Receiver<Observed>, services: Shared<NodeId, Arc<HostedNode>>, places: Arc<Places>) {
     let service = |node: &NodeId| lock(&services).get(node).cloned();
     let mut drops = tokio::time::interval(DROPS_EVERY);
@@ -597,9 +598,9 @@ impl Launcher for Tasks {
             }
             let journals: Vec<_> = self.nodes.values().map(|task| task.service.events.clone()).collect();
             let close = tokio::task::spawn_blocking(move || journals.iter().for_each(EventBus::close_journal));
-            // A disk that hangs is not waited for.
+            // Do not let a hung disk block the shutdown.
             let _ = tokio::time::timeout_at(deadline, close).await;
-            // Only now may a temporary folder go.
+            // Release the data directory last, because dropping it deletes a temporary one.
             drop(self.folder.take());
             crate::session::launcher::ALL_ENDED.to_owned()
         })

@@ -1,4 +1,4 @@
-//! raft-tui's own nodes as an engine: over a control connection, or directly for a node in this process.
+//! Implements [`NodeHandle`] for native nodes, over a control connection or by direct calls.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ use crate::transport::cluster_id;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// Events that are taken from a connection at a time.
+/// The maximum number of events that are read from a connection at a time.
 const EVENTS_AT_ONCE: usize = 1_024;
 
 impl Asked for PendingReply {
@@ -37,17 +37,18 @@ impl Asked for PendingReply {
     }
 }
 
-/// A way to speak the control protocol with one node.
+/// A transport for the control protocol to one node.
 pub trait ControlPort: Send + Sync + 'static {
     fn snapshot(&self) -> NodeSnapshot;
 
-    /// The term in which it calls itself leader, if it does and is there.
+    /// Returns the node's term if it is reachable and claims to be the leader.
     fn leads(&self) -> Option<Term>;
 
-    /// Asks it once. With `if_unchanged` it refuses when it is no longer as it was when this was decided.
+    /// Sends a request once. The node refuses it if the precondition `if_unchanged` no longer
+    /// holds.
     fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
 
-    /// See [`NodeHandle::take_events`], as for the methods below.
+    /// Returns the node's events since the previous call.
     fn take_events(&self) -> Vec<NodeEvent>;
 
     fn follow(&self, detail: FollowDetail);
@@ -59,7 +60,8 @@ pub trait ControlPort: Send + Sync + 'static {
     fn refresh(&self) {}
 }
 
-/// The last value that was converted, with the result. The hub looks far more often than a node reports.
+/// Caches the input and output of the last conversion, because a node's state is read far more
+/// often than it changes.
 type Converted<From, To> = Mutex<Option<(Arc<From>, Arc<To>)>>;
 
 fn convert<From, To>(last: &Converted<From, To>, value: Arc<From>, how: fn(&From) -> To) -> Arc<To> {
@@ -79,7 +81,7 @@ struct Native {
     state: Converted<NodeState, MemberState>,
 }
 
-/// The handle for the node behind a port.
+/// Wraps a control port in a node handle.
 pub fn handle(port: impl ControlPort) -> Arc<dyn NodeHandle> {
     Arc::new(Native { port: Box::new(port), identity: Mutex::default(), state: Mutex::default() })
 }
@@ -268,13 +270,14 @@ impl KeepJournal for Native {
     }
 }
 
-/// A node over a control connection.
+/// A control connection to a node in another process.
 struct Wire {
     client: NodeClient,
     connection: Mutex<Connection>,
 }
 
-/// Dials control ports; `spec` says as whom, its address is replaced.
+/// Returns a function that connects to control ports with the settings in `spec`, ignoring its
+/// address.
 #[must_use]
 pub fn wire(spec: ConnectionSpec) -> Dial {
     Arc::new(move |address| {
@@ -318,16 +321,15 @@ impl ControlPort for Wire {
     }
 }
 
-/// A node in this process.
+/// A direct connection to a node in this process.
 pub struct Direct {
     console: LocalConsole,
-    /// The greeting of its present start.
+    /// The cached handshake message of the node's current incarnation.
     welcome: Mutex<Option<Arc<Welcome>>>,
     opened: Instant,
 }
 
 impl Direct {
-    /// Holds a node by a console of its own.
     #[must_use]
     pub fn new(console: LocalConsole) -> Self {
         Self { console, welcome: Mutex::default(), opened: Instant::now() }
@@ -362,7 +364,7 @@ impl<F: Future<Output = ControlReply> + Send + Unpin> Asked for DirectReply<F> {
 
 impl ControlPort for Direct {
     fn snapshot(&self) -> NodeSnapshot {
-        // First, so that it is not newer than the state.
+        // Read the timestamp first, so that it is not newer than the state.
         let current_at = self.console.current_at();
         let node_state = self.console.node_state();
         let welcome = self.welcome();

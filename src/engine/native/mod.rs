@@ -1,12 +1,7 @@
-//! Our own nodes as an engine. `member.rs` talks to one node, and a launcher starts them:
+//! The engine for raft-tui's own nodes.
 //!
-//! | launcher | the nodes are |
-//! | --- | --- |
-//! | `in_process.rs` | tasks of this process, with a network and a clock of their own |
-//! | `processes/` | child processes, connected by TCP |
-//! | `simulated/` | hosts of the simulator, in virtual or in real time |
-//!
-//! `own.rs` has what nodes in this process share. Nodes that run elsewhere need no launcher (`engine/attach.rs`).
+//! The console can start these nodes as tasks in this process, as child processes, or as simulated
+//! hosts. It can also attach to nodes that are already running.
 
 pub mod folder;
 pub mod in_process;
@@ -27,5 +22,5 @@ pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, s
 pub use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};
 
-/// Starts the names of the variables that configure `raft-tui node`.
+/// The prefix of the environment variables that configure `raft-tui node`.
 pub const NODE_VARIABLE_PREFIX: &str = "RAFT_TUI_NODE_";

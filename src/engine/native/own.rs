@@ -1,8 +1,7 @@
-//! A node of this process as its session holds it: the same server state as `raft-tui node` has, with the hub as its only
-//! console and no wire in between.
+//! Sets up nodes that run in this process, for both in-process and simulated clusters.
 //!
-//! Kept true: what one node does to a link does not pass, whatever the other says.
-//! Not here: what runs the node (`in_process.rs`, `simulated/`).
+//! Such a node has the same server state as `raft-tui node`. The session is its only console, and
+//! calls it directly instead of over a connection.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,27 +23,27 @@ use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::time::ClusterTime;
 
-/// What a node is to be.
+/// The configuration of a node that runs in this process.
 pub(super) struct OwnNode<'a> {
     pub(super) id: NodeId,
     pub(super) cluster: u128,
-    /// Name of the cluster.
+    /// The name of the cluster.
     pub(super) name: &'static str,
-    /// The session that holds it.
+    /// The ID of the session that owns the node.
     pub(super) session: u128,
     pub(super) seed: u64,
     pub(super) timing: Timing,
-    /// Its own, which may run wrong.
+    /// The node's clock, which a fault can skew.
     pub(super) clock: ClusterClock,
     pub(super) commands: &'static dyn CommandSet,
-    /// Links without faults.
+    /// The link rules without any faults.
     pub(super) clean: &'a Rules,
-    /// Where its store is, if that is on a disk.
+    /// The data directory, or `None` for in-memory storage.
     pub(super) folder: Option<PathBuf>,
 }
 
 impl OwnNode<'_> {
-    /// The node, which does not run yet, and the way to it.
+    /// Creates the node without starting it, and returns it with a direct connection to it.
     pub(super) fn make(self, network: Arc<dyn Network>) -> (Arc<HostedNode>, Direct) {
         let Self { id, cluster, name, session, seed, timing, clock, commands, clean, folder } = self;
         let (crashes, _) = mpsc::channel(1);
@@ -80,7 +79,7 @@ impl OwnNode<'_> {
     }
 }
 
-/// What was measured by the clock of all nodes, as this node's own clock has it.
+/// Converts the timestamps of link measurements from the shared cluster clock to a node's clock.
 pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
     let local_us = |at_us| clock.to_local(ClusterTime::from_micros(at_us)).as_micros();
     let one = |link: LinkMeasurements| LinkMeasurements {
@@ -91,7 +90,8 @@ pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> V
     probed.into_iter().map(one).collect()
 }
 
-/// What links do when each of these nodes has such rules in its place: `clean` are the links without any.
+/// Adds the link rules of all nodes to the base rules. The sender's rules apply to a link, but
+/// either end can cut it.
 pub(super) fn merged(rules: &BTreeMap<NodeId, Rules>, clean: Rules) -> Rules {
     let mut all = clean;
     for (node, own) in rules {

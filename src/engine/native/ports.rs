@@ -1,7 +1,7 @@
-//! Ports of this machine for the processes of a cluster: for each node one for its peers and one for consoles.
+//! Allocates a peer port and a control port on the loopback interface for each node process.
 //!
-//! Kept true: no two nodes share a port; the ports of a node that was added later stay, because the cluster's log has them.
-//! Not here: where they are remembered (`folder.rs`).
+//! No two nodes share a port. Nodes that were added later keep their ports, because their addresses
+//! are recorded in the Raft log.
 
 use std::io;
 use std::net::TcpListener;
@@ -15,10 +15,10 @@ fn none_left(source: io::Error) -> ClusterError {
 }
 
 impl Ports {
-    /// Ports that nobody has now, for so many nodes.
+    /// Finds unused ports for the given number of nodes.
     fn free(nodes: u64) -> io::Result<Self> {
         let listeners = (0..nodes * 2).map(|_| TcpListener::bind("127.0.0.1:0"));
-        // All are held at the same time, so that all are different.
+        // Keep all listeners open at once, so that their ports are distinct.
         let listeners: Vec<_> = listeners.collect::<Result<_, _>>()?;
         let ports = listeners.iter().map(|listener| listener.local_addr().map(|address| address.port()));
         let mut ports: Vec<_> = ports.collect::<Result<_, _>>()?;
@@ -26,14 +26,14 @@ impl Ports {
         Ok(Self { bootstrapped: false, peer: ports, control })
     }
 
-    /// Whether nobody has any of them now.
+    /// Returns whether all the ports are currently unused.
     pub(super) fn are_free(&self) -> bool {
         let listeners: Vec<_> =
             self.peer.iter().chain(&self.control).map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
         listeners.iter().all(Result::is_ok)
     }
 
-    /// Takes other ports for the first nodes, so many.
+    /// Allocates new ports for the initial nodes.
     pub(super) fn change_first(&mut self, nodes: u64) -> Result<(), ClusterError> {
         let new = Self::free(nodes).map_err(none_left)?;
         for (ports, new) in [(&mut self.peer, new.peer), (&mut self.control, new.control)] {
@@ -43,7 +43,7 @@ impl Ports {
         Ok(())
     }
 
-    /// Takes ports for all nodes up to this one that have none.
+    /// Allocates any missing ports for the nodes with IDs up to `node`.
     pub(super) fn make_room(&mut self, node: NodeId) -> Result<(), ClusterError> {
         let more = Self::free(node.0.saturating_sub(self.peer.len() as u64)).map_err(none_left)?;
         self.peer.extend(more.peer);
@@ -51,12 +51,12 @@ impl Ports {
         Ok(())
     }
 
-    /// Where a node listens to its peers.
+    /// Returns the address on which a node listens for peers.
     pub(super) fn peer_address(&self, node: NodeId) -> String {
         format!("127.0.0.1:{}", self.peer[(node.0 - 1) as usize])
     }
 
-    /// Where a node listens to consoles.
+    /// Returns the address on which a node listens for consoles.
     pub(super) fn control_address(&self, node: NodeId) -> String {
         format!("127.0.0.1:{}", self.control[(node.0 - 1) as usize])
     }

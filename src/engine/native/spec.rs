@@ -12,47 +12,51 @@ use crate::server::Timing;
 /// Where nodes keep their logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Disks {
-    /// fjall stores in a temporary folder, removed at the end.
+    /// Nodes store their data in a temporary directory that is removed on exit.
     Temporary,
-    /// fjall stores in this folder, which stays.
+    /// Nodes store their data in the given directory, which is kept on exit.
     Folder(PathBuf),
-    /// Memory: nothing survives the process, but crashes of nodes are real.
+    /// Nodes store their data in memory. Synced data survives a node crash, but not the end of the
+    /// process.
     Memory,
 }
 
-/// A cluster to be started in this process.
+/// The configuration of a cluster that this process starts.
 #[derive(Clone)]
 pub struct Spec {
-    /// How many nodes; `n1` to `n{nodes}`.
+    /// The number of nodes, which are numbered from `n1`.
     pub nodes: u64,
-    /// How fast cluster time runs.
+    /// The speed of cluster time relative to real time.
     pub pace: Pace,
-    /// How long each message takes, in microseconds of cluster time.
+    /// The delivery delay of each message, in microseconds of cluster time.
     pub link_delay_us: u64,
-    /// How long election timeouts are, and how often heartbeats are sent.
+    /// The election timeout and heartbeat interval.
     pub timing: Timing,
-    /// Of all randomness: election timeouts, faults.
+    /// The seed for all randomness, including election timeouts and faults.
     pub seed: u64,
-    /// Where the logs are.
+    /// Where the nodes store their logs.
     pub disks: Disks,
-    /// Applied entries between two snapshots.
+    /// The number of applied entries between snapshots.
     pub snapshot_entries: u64,
-    /// Entries kept in the log behind a snapshot.
+    /// The number of entries that stay in the log after a snapshot covers them.
     pub keep_entries: u64,
-    /// How long a client waits at most, in ticks of 10 ms cluster time.
+    /// The timeout for client requests, in ticks of 10 ms of cluster time.
     pub client_timeout_ticks: u64,
-    /// Makes the machine that is replicated.
+    /// Creates the replicated state machine.
     pub machine: MachineFactory,
-    /// Takes the lines of the nodes' traces, if they are wanted.
+    /// The destination of the nodes' traces, if tracing is enabled.
     pub trace: Option<TraceSink>,
-    /// Follow what happens on nodes, each applied command too. Whoever only sends requests does without.
+    /// Whether to subscribe to node events, including applied commands. Callers that only send
+    /// requests can turn this off.
     pub follow_events: bool,
-    /// If it is set, applied commands are followed only while it says so: putting each into words takes time.
+    /// If set, applied commands are reported only while this returns `true`, because formatting
+    /// them is costly.
     pub wants_commands: Option<Arc<dyn Fn() -> bool + Send + Sync>>,
 }
 
 impl Spec {
-    /// A cluster of so many nodes with the key-value store, at the pace for people, in a temporary folder.
+    /// Returns the demo defaults: a key-value store that runs in slow motion in a temporary
+    /// directory.
     #[must_use]
     pub fn new(nodes: u64) -> Self {
         Self {
@@ -72,19 +76,20 @@ impl Spec {
         }
     }
 
-    /// At the speed of real time, without artificial delay: elections of 150 to 300 ms, heartbeats of 50 ms.
+    /// Runs in real time without link delays. By default, election timeouts are then 150 to 300 ms
+    /// and heartbeats are 50 ms apart.
     #[must_use]
     pub fn real_time(self) -> Self {
         Self { pace: Pace::REAL, link_delay_us: 0, ..self }
     }
 
-    /// Logs in memory.
+    /// Keeps the logs in memory.
     #[must_use]
     pub fn in_memory(self) -> Self {
         Self { disks: Disks::Memory, ..self }
     }
 
-    /// Another machine than the key-value store.
+    /// Replaces the key-value store with a custom state machine.
     #[must_use]
     pub fn with_machine<M: StateMachine>(self, machine: impl Fn() -> M + Send + Sync + 'static) -> Self {
         Self { machine: Arc::new(move || Box::new(machine())), ..self }

@@ -1,7 +1,7 @@
-//! Requests to one server: moving a group's leader, and keys in the console's own stream.
+//! Transfers leadership on NATS, and implements key-value commands on the console's own stream.
 //!
-//! A key is a subject whose last message holds its value. `JetStream` does not confirm reads with
-//! a majority, so a read publishes the value again, on the condition that it is still the last one.
+//! A key is a subject whose last message holds its value. JetStream does not confirm reads with a
+//! majority, so a read republishes the value on the condition that it is still the latest.
 
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
@@ -34,7 +34,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// An idle connection does not answer pings, so it is not reused after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
-/// The error codes for a subject without a message, and for a failed condition.
+/// The JetStream error code for a subject that has no messages.
 const NO_MESSAGE: u64 = 10_037;
 const CONFLICTS: [u64; 2] = [10_071, 10_164];
 const ATTEMPTS: usize = 8;
@@ -86,7 +86,8 @@ impl Api {
         reply.ok_or_else(|| failed(false, "no server handles the request"))
     }
 
-    /// Publishes a value, or its absence. Returns false if `after` is no longer the subject's last sequence number.
+    /// Publishes a value or a deletion marker. Returns `false` if `after` is no longer the
+    /// subject's last sequence number.
     async fn publish(&self, subject: &str, value: Option<&Bytes>, after: Option<u64>) -> Result<bool, RequestError> {
         let headers = after.map(|seq| format!("Nats-Expected-Last-Subject-Sequence: {seq}\r\n")).unwrap_or_default();
         let body = value.map_or_else(|| b"-".to_vec(), |value| [b"+", &value[..]].concat());
@@ -97,7 +98,7 @@ impl Api {
         }
     }
 
-    /// Replaces the value of a key atomically, and returns the former one.
+    /// Replaces the value of a key atomically, and returns the previous value.
     async fn update(
         &self,
         key: &[u8],
@@ -137,7 +138,7 @@ impl Api {
         Ok(ClientOutcome::Applied { position: LogPosition::ZERO, reply: reply.encode() })
     }
 
-    /// Asks the leader to step down, and waits until this server reports another one.
+    /// Asks the leader to step down, and waits until this server reports a new leader.
     async fn step_down(self, to: Option<String>) -> Result<String, RequestError> {
         let group = lock(&self.cluster.group).clone().unwrap_or_default();
         let settings = Monitor::new(&self.cluster.options, &self.address)
@@ -156,7 +157,8 @@ impl Api {
         };
         let advised =
             |error: RequestError| failed(error.maybe_acted, format!("{}; this needs a user of {account}", error.why));
-        // A user of another account would move the leader of that account's stream with the same name.
+        // Check the user's account, or the request could affect a stream of the same name in
+        // another account.
         let user =
             self.request("$SYS.REQ.USER.INFO", "", b"").await.map_err(|error| advised(failed(false, error.why)))?;
         if user["data"]["account"] != account {

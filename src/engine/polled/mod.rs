@@ -1,7 +1,8 @@
-//! A member that is polled from outside. Each source has a task of its own, so that a call that hangs delays no other.
+//! Observes the members of external engines by polling their APIs.
 //!
-//! An engine only translates: it lists its [`Source`]s and parses their replies. `track/` derives ages, rates and events in the same
-//! way for all engines, and `insight` draws the conclusions.
+//! An engine only lists its [`Source`]s and parses their replies. Each source has its own task, so
+//! a hung call does not delay the others. The [`track`] module derives ages, rates and events in
+//! the same way for all engines.
 
 mod addresses;
 pub mod certificate;
@@ -37,34 +38,36 @@ use directory::Directory;
 use reading::{SourceError, SourceReading};
 use track::{Contact, SourceRole, SourceSpec, Track, TrackSpec};
 
-/// A call whose error will last is repeated only this often.
+/// The retry interval for a call that failed with a persistent error.
 const LASTING_RETRY: Duration = Duration::from_secs(10);
 
-/// Ages in a sighting are recomputed this often between readings.
+/// The interval at which the ages in a member's snapshot are recomputed between polls.
 const REFRESH_EVERY: Duration = Duration::from_millis(100);
 
-/// After a change in the cluster, counters are read at the fastest pace for this many election timeouts.
+/// After a change in the cluster, counters are polled at the highest rate for this many election
+/// timeouts.
 const FAST_FOR: u32 = 6;
 
-/// The fastest pace, whatever the election timeout.
+/// The lower limit on an accelerated polling interval, regardless of the election timeout.
 const FASTEST: Duration = Duration::from_millis(400);
 
-/// One call to one member.
+/// An API call that is made periodically to one member.
 pub trait Source: Send {
     fn spec(&self) -> SourceSpec;
 
-    /// How often to call it while nothing is wrong.
+    /// Returns the polling interval for a healthy cluster.
     fn every(&self) -> Duration;
 
-    /// Makes the call. It must end by itself, within a timeout.
+    /// Makes the call once. The implementation must enforce its own timeout.
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>>;
 }
 
-/// What the members have noticed. A problem that one of them shows makes all read their counters more often.
+/// Tracks signs of problems in the cluster. A problem on any member speeds up the polling of all
+/// members.
 #[derive(Clone, Debug)]
 struct Alert {
     changed_at: Instant,
-    /// The numbers of the members on which something may be wrong.
+    /// The numbers of the members that may have a problem.
     troubled: BTreeSet<u64>,
 }
 
@@ -91,11 +94,11 @@ struct Inner {
 
 struct Polled {
     member: Arc<Member>,
-    /// Dropping it ends the tasks.
+    /// The polling tasks, which are aborted on drop.
     _tasks: JoinSet<()>,
 }
 
-/// Starts watching one cluster. `sources` gives the calls for the member at an address.
+/// Starts watching one cluster. `sources` returns the API calls to poll for a member's address.
 pub fn dial(
     spec: TrackSpec,
     directory: Directory,
@@ -161,18 +164,18 @@ impl Member {
         }
     }
 
-    /// When to call a source again.
+    /// Returns the time at which to poll a source next.
     fn due(&self, source: &dyn Source, began: Instant, alert: &Alert) -> Instant {
         let every = source.every();
         let election_timeout = Duration::from_micros(lock(&self.inner).track.election_timeout_us());
         let is_recent = began < alert.changed_at + election_timeout * FAST_FOR;
         match source.spec().role {
-            // All members are asked at the same moments, so that their indices can be compared.
+            // Poll all members at the same instants, so that their log indices can be compared.
             SourceRole::Position => {
                 let every_us = (every.as_micros() as u64).max(1);
                 self.cluster.instant((self.cluster.us(began) / every_us + 1) * every_us)
             }
-            // Four samples then span a little more than two election timeouts.
+            // At this rate, four samples span a little more than two election timeouts.
             SourceRole::Counters | SourceRole::Members if is_recent => {
                 began + every.min(FASTEST.max(election_timeout * 4 / 5))
             }
@@ -193,7 +196,8 @@ impl Member {
         let condition = inner.track.condition(self.cluster.us(now));
         let is_wrong = condition.0;
         let has_changed = std::mem::replace(&mut inner.condition, condition) != inner.condition;
-        // `due` takes these locks in the other order.
+        // Unlock before updating the alert, because `due` takes the two locks in the opposite
+        // order.
         drop(inner);
         if has_changed {
             self.cluster.alert.send_modify(|alert| {
@@ -230,7 +234,7 @@ impl NodeHandle for Polled {
                 let refused = matches!(failure, ConnectFailure::Tls | ConnectFailure::Denied);
                 sighting.connection = ConnectionState::Lost { why, failure: Some(failure), since, refused };
             }
-            // The last state stays until the calls that are under way have ended.
+            // Keep the previous state until the in-flight calls have completed.
             (Contact::Connecting | Contact::Live { .. }, _) => {}
         }
         sighting.clone()

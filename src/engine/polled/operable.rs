@@ -1,4 +1,4 @@
-//! A polled member that also accepts requests.
+//! Adds support for client and leadership requests to the polled members of an external engine.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ struct Operable<Api> {
     access: Access,
 }
 
-/// Adds an engine's API to each member, unless the session may only watch.
+/// Adds an engine's API to each member, unless the session is read-only.
 pub(in crate::engine) fn operable<Api>(
     dial: Dial,
     access: Option<Access>,

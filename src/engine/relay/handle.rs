@@ -1,4 +1,4 @@
-//! A member behind the relay, as the hub sees it: it accepts faults on its links, and reports them.
+//! Adds link fault injection to the handle of a member whose traffic passes through the relay.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -58,7 +58,6 @@ impl NodeHandle for Relayed {
     }
 }
 
-/// The relay ends with its session, so its leases need no clock.
 impl InjectFaults for Relay {
     fn inject(&self, fault: Fault, _: Option<Precondition>) -> Box<dyn Asked> {
         if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {

@@ -1,7 +1,8 @@
-//! A TCP relay between unmodified members that the console has started. It cuts and delays their links without root.
+//! A TCP relay that cuts and delays the links between unmodified servers, without root privileges.
 //!
-//! Each member advertises the relay's port to its peers. A rule applies to the direction of the bytes, whichever end dialed. A cut
-//! holds bytes instead of dropping them, and healing closes the connections that it held, so no member sees a stream with a gap.
+//! Each member advertises its relay port to its peers. A rule applies to the direction in which the
+//! bytes flow, regardless of which end connected. A cut holds bytes back instead of dropping them,
+//! and healing closes the affected connections, so no member sees a stream with a gap.
 
 mod handle;
 mod origin;
@@ -26,7 +27,7 @@ use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
 
-/// One direction of a connection buffers at most this many chunks of this size.
+/// The maximum number of chunks that are buffered in each direction of a connection.
 const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES: usize = 16 << 10;
 
@@ -63,7 +64,7 @@ impl Relay {
         result
     }
 
-    /// Passes connections on to a member, until the future is dropped.
+    /// Forwards incoming connections to a member until the future is dropped.
     pub(super) async fn serve(self: Arc<Self>, listener: TcpListener, member: NodeId, address: SocketAddr) {
         let mut connections = JoinSet::new();
         loop {
@@ -75,9 +76,10 @@ impl Relay {
         }
     }
 
-    /// Any failure closes both connections, and the member dials again.
+    /// Relays one connection. Any failure closes both sides, after which the member reconnects.
     async fn connect(self: Arc<Self>, mut dialer: TcpStream, to: NodeId, address: SocketAddr) -> Option<()> {
-        // This comes before the costly lookup, because a dead member is dialed many times a second.
+        // Connect before the costly process lookup, because a dead member is dialed many times a
+        // second.
         let mut target = TcpStream::connect(address).await.ok()?;
         let ports = (dialer.peer_addr().ok()?.port(), dialer.local_addr().ok()?.port());
         let members: BTreeMap<_, _> =
@@ -123,7 +125,7 @@ impl Relay {
         tokio::select! { end = read => end, end = write => end }
     }
 
-    /// When bytes that are sent now arrive, if their link is delayed.
+    /// Returns the delivery time for bytes that are sent now, or `None` if the link has no delay.
     fn due(&self, from: NodeId, to: NodeId) -> Option<Instant> {
         self.rules.borrow().list().find_map(|(links, rule)| match rule {
             LinkRule::Delay { delay_us, jitter_us } if links.covers(from, to) => {

@@ -3,10 +3,11 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 
-/// The table is not read atomically, so a pass can miss a socket while others open and close.
+/// The number of attempts to find a socket in `/proc/net/tcp`. Reads are not atomic, so they can
+/// miss a socket while others open and close.
 const PASSES: usize = 3;
 
-/// Which of the processes has a socket that leads from one port to the other.
+/// Returns the process that owns the connection from `from_port` to `to_port`.
 pub(super) fn owner(processes: impl IntoIterator<Item = u32>, from_port: u16, to_port: u16) -> Option<u32> {
     let socket = format!("socket:[{}]", (0..PASSES).find_map(|_| inode(from_port, to_port))?);
     processes.into_iter().find(|process| {

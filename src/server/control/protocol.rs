@@ -179,8 +179,7 @@ pub enum FromConsole {
     },
 }
 
-/// A request to one node. The [`access`](super::access) module defines the access that each
-/// requires.
+/// A request to one member. The variants are encoded by position, so their order must not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ControlRequest {
     Submit {

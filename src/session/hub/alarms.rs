@@ -1,6 +1,7 @@
-//! The alarms of a session: each has a number, a beginning and an end, and is an event at both.
+//! Numbers the alarms of a session, and emits an event when each is raised or cleared.
 //!
-//! An alarm is identified by its kind and its nodes, so its text may change while it lasts. It survives a few reports that lack it.
+//! An alarm is identified by its kind and its nodes, so its text may change while it is active. An
+//! alarm stays active if it is missing from only a few reports.
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -10,17 +11,18 @@ use crate::model::{Alarm, AlarmKind, ClusterEventKind, NodeView, RunState};
 use crate::raft::NodeId;
 use crate::session::member::MemberState;
 
-/// An alarm that nobody has repeated for so long is over: several reports of a node, and heartbeats; in microseconds of real time.
+/// An alarm is cleared if it is not reported for this many microseconds of real time. The period
+/// spans several node reports and heartbeats.
 const OVER_AFTER_US: u64 = 1_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct AlarmLog {
     numbered: u64,
-    /// With the real time at which each was repeated last, in microseconds.
+    /// The active alarms, each with the real time in microseconds at which it was last reported.
     known: Vec<(Alarm, u64)>,
 }
 
-/// Whether two alarms may be the same one at different times.
+/// Returns whether two alarms have the same kind and concern the same nodes.
 fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
     (one.node, one.about, discriminant(&one.kind)) == (other.node, other.about, discriminant(&other.kind))
 }
@@ -38,7 +40,8 @@ pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
 }
 
 impl AlarmLog {
-    /// Takes the alarms of this moment; gives those that last, and what is to be told of their beginnings and ends.
+    /// Records the currently reported alarms. Returns the active alarms, and a message for each
+    /// alarm that was raised or cleared.
     pub(super) fn merge(
         &mut self,
         found: Vec<Alarm>,
@@ -46,7 +49,7 @@ impl AlarmLog {
         now_us: u64,
     ) -> (Vec<Alarm>, Vec<(NodeId, String)>) {
         let mut told = Vec::new();
-        // Those that are unchanged come first, so that a changed one cannot take their place.
+        // Match unchanged alarms first, so that an alarm with new text cannot claim their entries.
         let mut found = found;
         let is_unchanged = |known: &Alarm, alarm: &Alarm| is_same_kind(known, alarm) && known.text == alarm.text;
         found.sort_by_key(|alarm| !self.known.iter().any(|(known, _)| is_unchanged(known, alarm)));
@@ -62,7 +65,8 @@ impl AlarmLog {
             told.push((alarm.node, format!("alarm {} raised: {}", self.numbered, alarm.text)));
             self.known.push((Alarm { number: self.numbered, since_us: now_us, ..alarm }, real_us));
         }
-        // A member must not stay accused once more evidence has arrived.
+        // Clear divergence alarms immediately, because new evidence may point to a different
+        // member.
         let grace_us = |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { OVER_AFTER_US };
         for (over, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {
             let lasted = crate::util::units::age(now_us.saturating_sub(over.since_us));
@@ -73,7 +77,7 @@ impl AlarmLog {
 }
 
 impl Hub {
-    /// What nodes and this session find wrong now.
+    /// Collects the alarms raised by the nodes and by the session's own checks.
     pub(super) fn look_for_alarms(
         &mut self,
         states: &[Arc<MemberState>],

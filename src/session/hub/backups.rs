@@ -1,8 +1,7 @@
-//! Taking a backup of a cluster: one node freezes its state, and the file is written here piece by piece.
+//! Downloads a backup from one node, and writes it to a file piece by piece.
 //!
-//! Kept true: what was acknowledged to any client before it began is in the backup; a backup that was interrupted leaves no file.
-//! Not here: the node's side (`server/control/port/backup.rs`), the file (`storage/backup.rs`), folders that are made of it
-//! (`server/host/recovery.rs`).
+//! A backup contains every write that was acknowledged before it began. An interrupted backup
+//! leaves no file behind.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use crate::session::member::{Answered, NodeHandle, NodeRequest, READ_ONLY};
 use crate::storage::StorageError;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 
-/// Time between two attempts to begin.
+/// The delay between attempts to start a backup.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// Takes backups of a session's cluster.
@@ -40,23 +39,23 @@ struct Source {
 pub struct BackupSpec<'a> {
     /// The file to write.
     pub file: &'a Path,
-    /// It may take the place of another file.
+    /// Whether an existing file may be overwritten.
     pub replaces: bool,
-    /// The node that is asked; `None`: the leader.
+    /// The node to take the backup from, or `None` for the leader.
     pub via: Option<NodeId>,
-    /// How long the beginning, and each piece, may take.
+    /// The timeout for starting the backup, and for downloading each piece.
     pub within: Duration,
-    /// The time of day, for its label, in seconds since 1970.
+    /// The timestamp to record in the backup, in seconds since the Unix epoch.
     pub taken_at_s: u64,
 }
 
-/// Why there is no backup. No file was written.
+/// An error from taking a backup. No file was written.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// No node gave one.
+    /// No node provided a backup.
     #[error("{0}")]
     Refused(Refused),
-    /// The file exists, may not be replaced, and is not a backup of the cluster's present state.
+    /// The file exists, must not be overwritten, and is not a backup of the current state.
     #[error("the file already exists")]
     Exists,
     /// The file cannot be written.
@@ -71,7 +70,7 @@ impl From<Refused> for BackupError {
 }
 
 impl Backups {
-    /// Of the cluster of these clients. A session that `hides_values` takes none.
+    /// Creates a backup handle. If `hides_values` is set, all backups are refused.
     pub(super) const fn new(clients: Clients, hides_values: bool) -> Self {
         Self(Some(Source { clients, hides_values }))
     }
@@ -116,7 +115,8 @@ impl Backups {
     }
 }
 
-/// The existing file, if it is a backup of exactly the present state: a repeated command has nothing left to do.
+/// Returns the existing backup file if it matches the cluster's current state. This makes the
+/// backup command idempotent.
 async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> {
     let existing = spec.file.is_file().then(|| Backup::open(spec.file).ok()).flatten()?;
     let (_, handle, BackupPart::Begun { covers, .. }) = begin(clients, spec).await.ok()? else { return None };
@@ -124,7 +124,7 @@ async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> 
     (present == (existing.label.cluster, existing.snapshot.last, existing.snapshot.chain)).then_some(existing)
 }
 
-/// Asks until a node has frozen its state, or time is up.
+/// Asks a node to start a backup, retrying until the timeout expires.
 async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<dyn NodeHandle>, BackupPart), Refused> {
     if !clients.can_back_up() {
         return Err(Refused::new(RefusalCode::Unsupported, READ_ONLY));
@@ -154,7 +154,7 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
     }
 }
 
-/// The part that a node sent.
+/// Extracts the backup part from a node's reply.
 fn part(node: NodeId, answered: Answered) -> Result<BackupPart, Refused> {
     match answered {
         Ok(NodeReply::Backup(part)) => Ok(part),

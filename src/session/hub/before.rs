@@ -1,7 +1,7 @@
-//! What was before the session: the journals of the nodes, each read once.
+//! Reads each node's journal once, to learn about events that predate the session.
 //!
-//! Kept true: a node that keeps no journal, or runs an older version, is named as unknown and costs nothing else.
-//! Not here: what the journals say together (`insight/before.rs`), who writes them (`server/control/journal.rs`).
+//! A node without a journal, such as one that runs an older release, causes no error. Its past is
+//! shown as unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,25 +16,25 @@ use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::member::{Answered, NodeRequest};
 
-/// For so long the session is new, in microseconds of real time.
+/// For this many microseconds after the session starts, journals fill in missed live events.
 const FIRST_US: u64 = 10_000_000;
 
-/// How long after a failure a node is asked again.
+/// The delay before a failed journal request is retried.
 const AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// What is known of the nodes' journals.
+/// Tracks the requests for the nodes' journals.
 #[derive(Default)]
 pub(super) struct Journals {
-    /// Nodes that were asked, with the time to ask again where that failed.
+    /// The nodes whose journals were requested, each with a retry time if the request failed.
     asked: BTreeMap<NodeId, Option<Instant>>,
-    /// How many requests have no answer yet.
+    /// The number of unanswered journal requests.
     under_way: usize,
-    /// What nodes told in the first moments of the session.
+    /// The notable events that were emitted just after the session started.
     told_first: Vec<Arc<ClusterEvent>>,
 }
 
 impl Hub {
-    /// Asks the nodes that were reached for the first time, and those that could not answer then.
+    /// Requests the journals of newly connected nodes, and retries failed requests.
     pub(super) fn ask_journals(&mut self) {
         if !self.spec.reads_journals {
             return;
@@ -59,12 +59,12 @@ impl Hub {
         }
     }
 
-    /// Whether a journal that was asked for has not arrived yet.
+    /// Returns whether status requests should wait for an outstanding journal request.
     pub(super) fn awaits_journals(&self) -> bool {
         !self.spec.follow_events && self.journals.under_way > 0
     }
 
-    /// Remembers what was told first, so that journals do not tell it again.
+    /// Records an event from the start of the session, so that it is not repeated from a journal.
     pub(super) fn note_first(&mut self, event: &Arc<ClusterEvent>) {
         let is_early = self.real_us() < FIRST_US;
         if is_early && self.spec.follow_events && is_milestone(&event.what) {
@@ -74,9 +74,10 @@ impl Hub {
         }
     }
 
-    /// What happened in the first moments of the session before the node was reached: its start, and perhaps an election.
+    /// Returns the journal events that occurred after the session started but before the node was
+    /// connected, such as the node's startup and the first election.
     fn unseen(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
-        // At another pace the nodes are in this process, and were heard from the start.
+        // A cluster that does not run in real time is local, so none of its events were missed.
         if !self.spec.follow_events || self.real_us() >= FIRST_US || self.launcher.pace() != Pace::REAL {
             return Vec::new();
         }
@@ -98,12 +99,13 @@ impl Hub {
                 for (at_us, what) in self.unseen(&part) {
                     self.tell_at(at_us, what);
                 }
-                // The node read its clock between the request and now. A slow reply is no evidence that the clocks differ.
+                // The node read its clock between the request and now. Any time in that range is
+                // consistent with synchronized clocks.
                 let read_unix_us = part.now_unix_us.max(asked_unix_us).min(self.clock.unix_us());
                 self.history.journal(node, *part, read_unix_us, self.began_unix_us);
             }
             Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => self.history.no_journal(node),
-            // It will be there again, or has too much to write now.
+            // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {
                 self.journals.asked.insert(node, Some(self.clock.now() + AGAIN_AFTER));
             }

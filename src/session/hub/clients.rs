@@ -1,13 +1,12 @@
-//! Clients of a cluster: they find the leader, ask until they know, and have three outcomes (paper §8).
+//! Sends client writes and reads to the leader, and retries them (Raft paper, §8).
 //!
-//! No proposal travels from node to node: whoever holds the client goes to the leader. A command has a number in a session,
-//! so it is asked again, at the next leader too, until there is an answer or time is up. Without a session only what was
-//! certainly not appended is asked again.
+//! Nodes do not forward proposals, so the client finds the leader itself. Each submitted command is
+//! applied at most once. A command with a sequence number in a client session is retried, across
+//! leader changes, until it is answered or times out. A command without one is retried only if it
+//! was definitely not appended.
 //!
-//! What is rare is boxed: the future of a request is copied whole by each layer that calls it, so it has to be small.
-//!
-//! Kept true: a command is applied at most once for each time it was submitted.
-//! Not here: numbers (`sessions.rs`), how a node is asked (`member.rs`), what it does with a request (`node/`).
+//! Rarely used futures are boxed to keep the request future small, because each calling layer
+//! copies it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,7 +36,7 @@ use crate::transport::net::BoxFuture;
 use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 
-/// How long a client sleeps before it looks for a leader again, in microseconds of cluster time.
+/// The delay before a client looks for a leader again, in microseconds of cluster time.
 const LOOK_AGAIN_US: u64 = 20_000;
 
 #[derive(Default)]
@@ -53,19 +52,21 @@ struct Seen {
 struct Shared {
     clock: Arc<dyn SessionClock>,
     timeout_us: u64,
-    /// Nodes that can be asked.
+    /// The nodes that are currently connected.
     nodes: Mutex<BTreeMap<NodeId, Arc<dyn NodeHandle>>>,
     seen: Mutex<Seen>,
     sessions: ClientSessions,
-    /// Commands, queries and replies are those of [`RemoteCommandSet`](machine::ForeignCommands).
+    /// Whether the nodes must encode commands and decode replies, because the console does not know
+    /// their state machine.
     translates: AtomicBool,
-    /// What is known of the cluster.
+    /// The latest view of the cluster.
     view: watch::Receiver<Arc<ClusterView>>,
-    /// Judges the order of what clients are told.
+    /// Checks that the results seen by clients are consistent.
     judge: SharedJudge,
 }
 
-/// When a client gives up: the caller's own limit is real time, that of a session is cluster time.
+/// The deadline of a client request. An explicit timeout is measured in real time, and the default
+/// timeout in cluster time.
 #[derive(Clone, Copy)]
 enum Deadline {
     Real(Instant),
@@ -73,7 +74,8 @@ enum Deadline {
 }
 
 impl Deadline {
-    /// When to look again: after `every`, or when real time is up before that.
+    /// Returns the time of the next check: one interval from now, or a real-time deadline if that
+    /// is sooner.
     fn look_again(self, now: Instant, every: Duration) -> Instant {
         match self {
             Self::Real(at) if at > now => at.min(now + every),
@@ -88,7 +90,7 @@ impl Deadline {
         }
     }
 
-    /// Whether it was over a little earlier.
+    /// Returns whether the deadline and a short grace period have both passed.
     fn is_long_over(self, clock: &dyn SessionClock) -> bool {
         match self {
             Self::Real(at) => clock.now() >= at + Duration::from_micros(LOOK_AGAIN_US),
@@ -96,7 +98,7 @@ impl Deadline {
         }
     }
 
-    /// Ready a little later.
+    /// Sleeps until the deadline and a short grace period have both passed.
     fn passed(self, clock: &dyn SessionClock) -> BoxFuture<'static, ()> {
         match self {
             Self::Real(at) => clock.sleep_until(at + Duration::from_micros(LOOK_AGAIN_US)),
@@ -105,14 +107,14 @@ impl Deadline {
     }
 }
 
-/// When a request began, and when its client gives up.
+/// The start time and deadline of a client request.
 #[derive(Clone, Copy)]
 struct Began {
     at_us: u64,
     deadline: Deadline,
 }
 
-/// All clients of the cluster; clones are the same clients.
+/// Sends client requests to the cluster. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Clients {
     shared: Arc<Shared>,
@@ -130,27 +132,27 @@ impl Clients {
         Self { shared: Arc::new(Shared { clock, timeout_us, nodes, seen, sessions, translates, view, judge }) }
     }
 
-    /// From now on nodes translate what was typed, and what the machine replies.
+    /// Makes the nodes encode typed commands and decode replies from now on.
     pub(super) fn translate(&self) {
         self.shared.translates.store(true, Ordering::Relaxed);
     }
 
-    /// From now on these nodes can be asked, and no others.
+    /// Replaces the set of nodes that requests can be sent to.
     pub(super) fn set_nodes(&self, nodes: BTreeMap<NodeId, Arc<dyn NodeHandle>>) {
         *lock(&self.shared.nodes) = nodes;
     }
 
-    /// The way to a node.
+    /// Returns the handle of a connected node.
     pub(super) fn node(&self, node: NodeId) -> Option<Arc<dyn NodeHandle>> {
         lock(&self.shared.nodes).get(&node).cloned()
     }
 
-    /// Whether the engine takes commands and reads.
+    /// Returns whether the engine accepts writes and reads.
     fn can_serve(&self) -> bool {
         lock(&self.shared.nodes).values().next().is_none_or(|node| node.clients().is_some())
     }
 
-    /// Whether the engine can take backups.
+    /// Returns whether the engine can take backups.
     pub(super) fn can_back_up(&self) -> bool {
         lock(&self.shared.nodes).values().all(|node| node.backups().is_some())
     }
@@ -163,15 +165,15 @@ impl Clients {
         self.shared.clock.cluster_now().0
     }
 
-    /// The node that calls itself leader in the newest term.
+    /// Returns the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let nodes = lock(&self.shared.nodes);
         let leads = |(id, node): (&NodeId, &Arc<dyn NodeHandle>)| Some((node.leads()?, *id));
         nodes.iter().filter_map(leads).max().map(|(_, node)| node)
     }
 
-    /// Applies a command. With `via` it asks that node and nobody else, and needs no session: it is asked once. Where nobody waits
-    /// for the answer any more, the outcome is unknown.
+    /// Submits a command to the leader. If `via` is set, the command is instead sent once to that
+    /// node, without a client session. Dropping the future records an unknown outcome.
     pub(super) async fn submit(&self, command: Bytes, via: Option<NodeId>, within: Option<Duration>) -> Answer {
         let under_way = UnderWay::begin(self, &EncodedCall::Command(command.clone()));
         let answer =
@@ -200,7 +202,7 @@ impl Clients {
             let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer else {
                 return answer;
             };
-            // No attempt has acted, so the command can be sent again in a new session.
+            // No attempt was applied, so the command can be sent again in a new session.
             self.shared.sessions.expired(&numbered);
             if began.deadline.is_over(&*self.shared.clock) {
                 *outcome = ClientOutcome::NotApplied {
@@ -211,7 +213,7 @@ impl Clients {
         }
     }
 
-    /// Stops doing without sessions if the leader reports that all members support them by now.
+    /// Re-enables client sessions if the leader reports that all members now support them.
     fn resume_sessions(&self) -> bool {
         let view = self.shared.view.borrow();
         let status = view.leader().and_then(|leader| leader.status());
@@ -222,7 +224,8 @@ impl Clients {
         is_supported
     }
 
-    /// Asks, and lets a node that runs the machine translate where this program lacks its commands.
+    /// Runs a client request. If the console does not know the state machine, a node first encodes
+    /// the request and then decodes the reply.
     async fn translated(
         &self,
         request: Bytes,
@@ -246,7 +249,7 @@ impl Clients {
     ) -> Answer {
         let request = match self.ask(&NodeRequest::Translate(typed), via, began).await {
             Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. } => reply,
-            // It says what is wrong with the text, or that nobody is there.
+            // Translation failed, because the text is invalid or no node responded.
             answer => return answer,
         };
         let mut answer = ask(request, Began { at_us: self.now_us(), ..began }).await;
@@ -256,7 +259,7 @@ impl Clients {
         } = &mut answer
         {
             let described = NodeRequest::Translate(Translation::Reply(reply.clone()));
-            // Where nobody describes the reply, it is shown as bytes.
+            // If no node can decode the reply, it is shown as raw bytes.
             if let Answer::Client { outcome: ClientOutcome::Value { reply: described, .. }, .. } =
                 self.ask(&described, via, began).await
             {
@@ -266,14 +269,15 @@ impl Clients {
         answer
     }
 
-    /// The node after `last`, in a circle.
+    /// Returns the node after `last`, in round-robin order.
     fn anybody(&self, last: Option<NodeId>) -> Option<NodeId> {
         let nodes = lock(&self.shared.nodes);
         let later = nodes.keys().find(|node| last.is_none_or(|last| **node > last));
         later.or_else(|| nodes.keys().next()).copied()
     }
 
-    /// Reads, through the node `via`, or the leader, or for a local read whoever answers.
+    /// Reads from the node `via`, or from the leader by default. A local read can fall back to any
+    /// node.
     pub(super) async fn read(
         &self,
         query: Bytes,
@@ -282,7 +286,7 @@ impl Clients {
         within: Option<Duration>,
     ) -> Answer {
         let read = async |query, began| self.ask(&NodeRequest::Read { query, level }, via, began).await;
-        // A local read may be stale.
+        // A local read may be stale, so it is not checked for linearizability.
         let is_judged = level != Level::Local;
         let invoked = is_judged.then(|| lock(&self.shared.judge).invoked(&EncodedCall::Query(query.clone())));
         let answer = self.translated(query, via, within, read).await;
@@ -295,13 +299,15 @@ impl Clients {
         answer
     }
 
-    /// Asks the leader for other members, if they are still those of the entry `decided_on`.
+    /// Asks the leader to change the membership, provided that the current configuration is still
+    /// the one at index `decided_on`.
     pub(super) async fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Answer {
         self.ask(&NodeRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
     }
 
-    /// A number for a command, in a session that is opened if need be; `None` where the cluster has no sessions. An error is
-    /// the answer to the command: it was not sent.
+    /// Assigns a sequence number to a command, opening a client session if necessary. Returns
+    /// `None` if the cluster does not support sessions. On failure, returns the answer for the
+    /// unsent command.
     async fn number(&self, began: Began) -> Result<Option<Numbered>, Answer> {
         let sessions = &self.shared.sessions;
         loop {
@@ -341,7 +347,7 @@ impl Clients {
         }
     }
 
-    /// A time limit that begins now.
+    /// Starts the timeout of a client request.
     fn begin(&self, within: Option<Duration>) -> Began {
         let at_us = self.now_us();
         let deadline = match within {
@@ -351,7 +357,7 @@ impl Clients {
         Began { at_us, deadline }
     }
 
-    /// Asks whoever can answer until there is an answer or time is up.
+    /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
     async fn ask(&self, request: &NodeRequest, via: Option<NodeId>, began: Began) -> Answer {
         let (clock, deadline) = (&self.shared.clock, began.deadline);
         let (mut hint, mut last) = (None, None);
@@ -398,8 +404,10 @@ impl Clients {
         }
     }
 
-    /// Asks one node once. With `may_move` a request that was not sent yet, or does no harm when it is asked twice, does not wait
-    /// for a silent leader when there is a new one; `before` led when it was asked.
+    /// Sends a request to one node, without retrying.
+    ///
+    /// If `may_move` is set and a leader other than `before` is elected, this stops waiting,
+    /// provided that the request is unsent or safe to repeat.
     async fn ask_node(
         &self,
         node: NodeId,
@@ -416,13 +424,13 @@ impl Clients {
         let silent = |why: String| Err(RequestError { maybe_acted: true, why });
         let mut asked = handle.send(request.clone(), None);
         loop {
-            // One timer for all that may end the wait: most answers come before it.
+            // One timer covers all the checks below, because most replies arrive before it fires.
             tokio::select! {
                 biased;
                 answered = &mut asked => return answered,
                 () = clock.sleep_until(deadline.look_again(clock.now(), every)) => {}
             }
-            // The way to the node knows whether anything was sent, so it gives up first.
+            // Let the connection report the timeout, because it knows whether the request was sent.
             if let Some(answered) = deadline.is_over(&**clock).then(|| asked.give_up()).flatten() {
                 return answered;
             }
@@ -440,7 +448,7 @@ impl Clients {
         }
     }
 
-    /// Why waiting for this node, or for any leader, is in vain; `None` where it is not, as far as is known.
+    /// Returns the reason why waiting for the node `via`, or for any leader, is known to be futile.
     fn is_hopeless(&self, via: Option<NodeId>) -> Option<String> {
         let view = self.shared.view.borrow();
         match via {
@@ -463,7 +471,7 @@ impl Clients {
     }
 }
 
-/// A command that somebody waits for.
+/// Tracks an in-flight write, and records an unknown outcome if it is dropped early.
 struct UnderWay<'a> {
     clients: &'a Clients,
     invoked: Option<Invocation>,
@@ -505,8 +513,8 @@ impl Drop for UnderWay<'_> {
     }
 }
 
-/// The clients of a session for programs that ask much: their requests do not go through the hub. By default there are none, and
-/// all does.
+/// A fast path for writes and reads that bypasses the hub's task. The default value disables the
+/// fast path.
 #[derive(Clone, Default)]
 pub struct SessionClients(pub(super) Option<Clients>);
 
@@ -517,7 +525,7 @@ impl fmt::Debug for SessionClients {
 }
 
 impl SessionClients {
-    /// Whether this is a command or a read that certainly may be asked. Of all else the hub says what is wrong with it.
+    /// Returns whether the operation is a permitted write or read that can bypass the hub's task.
     pub(crate) fn take(&self, operation: &Operation) -> bool {
         let (Operation::Submit { via, .. } | Operation::Read { via, .. }) = operation else { return false };
         let Some(clients) = &self.0 else { return false };
@@ -527,7 +535,7 @@ impl SessionClients {
             && view.session.mode.allows(policy::of(operation).armed_for())
     }
 
-    /// Asks it; `None`: it is neither a command nor a read.
+    /// Executes a write or a read. Returns `None` for any other operation.
     pub(crate) async fn ask(&self, operation: Operation, within: Option<Duration>) -> Option<Answer> {
         let clients = self.0.as_ref()?;
         match operation {
@@ -538,26 +546,28 @@ impl SessionClients {
     }
 }
 
-/// What is known of a request that is asked until it is answered.
+/// The state of a client request across its retries.
 struct RequestState {
     is_read: bool,
-    /// It does no harm when it is asked again after it may have acted: it has a number, or opens a session.
+    /// Whether the request is safe to resend even if an earlier attempt took effect. This holds for
+    /// commands with a sequence number, and for opening a session.
     is_repeatable: bool,
-    /// Opens a session: whether it did, matters to nobody.
+    /// Whether the request opens a client session. An unknown outcome is harmless in that case.
     is_opening: bool,
-    /// A refusal of this kind says something about the request itself, and is its answer.
+    /// The refusal code that is returned to the caller unchanged, because it concerns the request
+    /// itself.
     told_by: Option<RefusalCode>,
-    /// Why there is no answer yet.
+    /// The reason why the latest attempt failed.
     why: FailureReason,
-    /// Why it may have acted, if it may.
+    /// The error of an earlier attempt that may have taken effect, if there was one.
     maybe_acted: Option<FailureReason>,
 }
 
-/// What a client does with an outcome.
+/// The client's next action after an attempt.
 enum Next {
-    /// It is the answer.
+    /// Return this outcome to the caller.
     Answer(ClientOutcome),
-    /// Ask again, at this node if it is known which.
+    /// Retry the request, at the given node if the leader is known.
     Retry { at: Option<NodeId>, because: FailureReason },
 }
 
@@ -577,7 +587,7 @@ impl RequestState {
         }
     }
 
-    /// The answer when time is up.
+    /// Returns the outcome of a request that will not be retried any more.
     fn give_up(self) -> ClientOutcome {
         match self {
             Self { maybe_acted: Some(why), .. } => ClientOutcome::Unknown { reason: why },
@@ -586,12 +596,12 @@ impl RequestState {
         }
     }
 
-    /// What became of the request at `node`, whether or not it answered.
+    /// Converts a node's reply, or a transport error, into the outcome of one attempt.
     fn outcome(&self, answered: Answered) -> ClientOutcome {
         match answered {
             Ok(NodeReply::Client(outcome)) => outcome,
             Ok(NodeReply::Refused { why, .. }) => ClientOutcome::NotApplied { reason: why.into() },
-            // No node answers so to a client; whether it acted cannot be known.
+            // `Done` is not a valid reply to a client request, so the outcome is unknown.
             Ok(NodeReply::Done(what)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {what}").into() }
             }
@@ -599,7 +609,8 @@ impl RequestState {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
             Err(error) if error.maybe_acted && !self.is_read => ClientOutcome::Unknown { reason: error.why.into() },
-            // Certainly without effect, so a command too may be asked again, as a read that failed.
+            // The request definitely had no effect, so even a write can be retried like a failed
+            // read.
             Err(error) => ClientOutcome::ReadFailed { reason: error.why.into() },
         }
     }
@@ -612,10 +623,11 @@ impl RequestState {
                 (None, why)
             }
             ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {
-                // In another session the command could act twice.
+                // Retrying in a new session could apply the command twice.
                 return Next::Answer(ClientOutcome::Unknown { reason: narrate::SESSION_EXPIRED.into() });
             }
-            // That is true of what was sent to this node, not of what was sent before.
+            // `NotApplied` covers only this attempt. An earlier attempt may still have been
+            // applied.
             ClientOutcome::NotApplied { reason: why } if self.maybe_acted.is_some() || why.is_transient() => {
                 (None, why)
             }

@@ -1,7 +1,6 @@
-//! Waiting until something holds, by what nodes report after the waiting began.
+//! Evaluates the conditions of the `wait` operation.
 //!
-//! Kept true: an old report never makes a condition true.
-//! Not here: the words for conditions (`model/grammar/`), which reports are young enough (whoever holds the cluster).
+//! Only reports made after the wait began can satisfy a condition.
 
 use std::time::Duration;
 
@@ -21,8 +20,8 @@ pub(super) struct Wait {
     pub(super) timeout: Duration,
 }
 
-/// Takes those out that hold or are over at `now`, with their answers. `fresh` tells whether what a node reported last
-/// was reported after a moment.
+/// Removes the waits that have succeeded or failed, and returns their answers. `fresh` returns
+/// whether a node has reported since a given time.
 pub(super) fn settle(
     waits: &mut Vec<Wait>,
     view: &ClusterView,
@@ -36,7 +35,7 @@ pub(super) fn settle(
             Err(why) if now.saturating_duration_since(wait.started) >= wait.timeout => {
                 Answer::TimedOut { why: format!("condition not met within {} s: {why}", wait.timeout.as_secs_f32()) }
             }
-            // What nodes have reported meanwhile may say so.
+            // New reports may show that the condition can no longer be met.
             Err(_) => match never(wait.condition, view).or_else(|| nobody_has(wait, view, &fresh)) {
                 Some(refused) => refused.into(),
                 None => return true,
@@ -48,19 +47,20 @@ pub(super) fn settle(
     settled
 }
 
-/// Why something can never hold, however long it is waited for; `None` where it may.
+/// Returns an error if the condition cannot be met by waiting alone.
 pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused> {
     let is_member = |node: NodeId| {
         let ids = || format_node_ids(view.nodes.iter().map(|node| &node.id));
         let why = || format!("there is no {node}; members are {}", ids());
-        // As long as nobody has told who they are, it may be one.
+        // While the member list is still empty, any node might be a member.
         (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, why()))
     };
     match condition {
         Condition::Leader | Condition::Converged => view::cannot_lead(view)
             .map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
-            // Where nodes run elsewhere, somebody may start it.
+            // A remote node may be restarted externally, so fail early only in a cluster that the
+            // console started.
             let own = view.session.mode == SessionMode::Own;
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
@@ -72,8 +72,8 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
     }
 }
 
-/// Why an entry is never applied that no node has: without a leader nobody writes it. Only reports that are young enough show
-/// that nobody has it.
+/// Returns an error if no node has the awaited entry and no leader can be elected to write it. This
+/// requires fresh reports from all running nodes.
 fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Option<Refused> {
     let Condition::Applied { index, .. } = wait.condition else { return None };
     let reports = young(wait, view, fresh).ok()?;
@@ -85,7 +85,7 @@ fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) 
     ))
 }
 
-/// What each node that runs reported after the wait began.
+/// Returns the reports of all running nodes, or an error if any report predates the wait.
 fn young<'a>(
     wait: &Wait,
     view: &'a ClusterView,
@@ -111,7 +111,8 @@ fn young<'a>(
 fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Result<String, String> {
     match wait.condition {
         Condition::Leader => {
-            // A majority that believes in it is enough: a node that stands still is not waited for.
+            // Fresh reports from a majority are enough, so an unresponsive node does not delay the
+            // wait.
             let is_young = |node: &&NodeView| node.run_state == RunState::Running && fresh(node.id, wait.started);
             let leader = working_leader(view, &view.nodes.iter().filter(is_young).collect::<Vec<_>>())?;
             Ok(format!("{} leads term {}", leader.id, or_dash(leader.term)))
@@ -161,7 +162,7 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
     }
 }
 
-/// A leader in whom a majority believes, over links that are not cut in either direction.
+/// Returns the leader if a majority follows it over links that work in both directions.
 fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'a NodeView, String> {
     let leaders = reports.iter().copied().filter(|report| report.is_leader());
     let Some(leader) = leaders.max_by_key(|report| report.term) else {

@@ -1,4 +1,4 @@
-//! Compares the revisions that polled members report, for the alarms and the safety board.
+//! Detects diverged data by comparing the revisions that the members of an external engine report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::model::{Alarm, AlarmKind, ClusterView, SafetyVerdict};
 use crate::raft::NodeId;
 use crate::session::member::MemberState;
 
-/// The newest samples of two members that pass a test.
+/// Returns the newest pair of revision samples, one from each member, that satisfies `test`.
 fn find_pair(
     one: &MemberState,
     other: &MemberState,
@@ -42,7 +42,8 @@ pub(super) fn alarms(states: &[Arc<MemberState>], voters: &[NodeId]) -> Vec<Alar
     found.iter().filter_map(alarm).collect()
 }
 
-/// Sets the rule "equal states". Unlike other violations, this one ends when the member has been replaced.
+/// Updates the verdict of the "equal states" safety rule. Unlike other violations, a divergence is
+/// cleared when the diverged member is replaced.
 pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>]) {
     let verdict = if let Some(alarm) = view.data_alarm() {
         let node = (alarm.kind == AlarmKind::Diverged { is_outlier: true }).then_some(alarm.about);

@@ -1,10 +1,11 @@
-//! Handles polled members that no endpoint reaches, and endpoints that belong to no member.
+//! Diagnoses members that no endpoint reaches, and endpoints that belong to no member.
 
 use super::nodes::Node;
 use crate::model::exchange::ConnectionState;
 use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView, Repair, RunState};
 
-/// Adds what the other members report about an unreachable one, and whether the failure to reach it means anything.
+/// Annotates an unreachable member with its peers' reports about it, and with whether the console
+/// should be able to reach it at all.
 pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
     let (RunState::Unreachable { why, .. }, Some(reach), Some(_)) =
         (&mut member.run_state, &mut member.reach, &member.label)
@@ -26,13 +27,13 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
     }
 }
 
-/// The alarms for endpoints that belong to no known member.
+/// Returns alarms for the endpoints that belong to no known member.
 pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, engine: &EngineInfo) -> Vec<Alarm> {
     if let Some(leader) = leader.filter(|node| node.polled().is_some()) {
         let endpoints = open.iter().filter(|node| listed.contains(&node.address));
         return endpoints.filter_map(|endpoint| outside(endpoint, leader, open, engine)).collect();
     }
-    // While no member list can be read, problems can only be named by address.
+    // Problems are reported by address only if no member list is available.
     if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
         return Vec::new();
     }
@@ -47,7 +48,7 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
     open.iter().filter_map(reported).collect()
 }
 
-/// The alarm for a listed endpoint that is none of the leader's members.
+/// Returns an alarm if an endpoint given by the user is not in the leader's member list.
 fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -> Option<Alarm> {
     let address = &endpoint.address;
     let members = leader.configuration()?;
@@ -59,12 +60,13 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
     let all_respond =
         leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
     let (cause, text) = match &endpoint.sighting.connection {
-        // A listed server need not run Raft, or have a replica of every group.
+        // It is normal for a server not to run Raft, or to have no replica of this group.
         ConnectionState::Lost {
             failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped | Cause::NoRaft)),
             ..
         } => return None,
-        // A reply without a term has no id either. It is known by its address until the next poll matches it to a member.
+        // A reply without a term has no member ID either, so wait for the next poll to identify the
+        // server.
         ConnectionState::Live if endpoint.sighting.report()?.term.is_none() => return None,
         ConnectionState::Live => {
             (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
@@ -77,7 +79,8 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
         }
         ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,
     };
-    // An engine has no procedure for a state that is normal there, such as a server outside one of many groups.
+    // Raise no alarm if the engine has no repair procedure, because the state is then normal for
+    // that engine.
     engine.procedure(Repair::Fix(cause))?;
     Some(Alarm::of_kind(leader.id()?, AlarmKind::Endpoint { address: address.clone(), cause }, text))
 }

@@ -1,12 +1,11 @@
-//! The faults of this session: rules on links and delays of disks, each a lease on every node that it touches.
+//! Tracks the faults that this session has injected, and those that the nodes report.
 //!
-//! A fault is on all the nodes that it touches, or on none: if one of them refuses it, it is taken from the others again.
-//! A node that was not there, or started again, gets it when it is back, for as long as the fault is to last. What a new
-//! fault does to a link or a disk takes the place of what an older one did there.
+//! A fault is a lease on every node that it affects. If one node refuses the fault, it is removed
+//! from the others. A node that reconnects or restarts receives the fault for its remaining
+//! duration. A new fault on a link or disk replaces an older one of the same kind.
 //!
-//! Kept true: what is in force is what nodes report, never what is kept here; a fault is renewed only up to the time that
-//! was asked for; one that somebody healed is not put back.
-//! Not here: leases (`server/control/leases.rs`), the operator's words (`operations.rs`).
+//! Only the nodes' reports determine which faults are shown as active. A fault is never renewed
+//! beyond its requested duration, nor reinstalled after another console has healed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,19 +19,20 @@ use crate::raft::{Epoch, NodeId};
 use crate::session::member::MemberState;
 use crate::transport::faults::Rules;
 
-/// How long a lease runs that is renewed for as long as the session lives.
+/// The lease duration of a fault without a time limit. The session keeps renewing the lease.
 pub(super) const RENEWED_LEASE: Duration = Duration::from_mins(1);
 
-/// A node that did not take a fault is not asked again before this.
+/// The delay before a fault is resent to a node that did not accept it.
 const AGAIN_AFTER: Duration = Duration::from_secs(3);
 
-/// A lease that a node does not report so long after it was put there was healed by somebody.
+/// If a node does not report a fault this long after accepting it, the fault is assumed to be
+/// healed.
 const REPORTED_WITHIN: Duration = Duration::from_secs(2);
 
-/// Rules that a fault's text names, the first; the rest is counted.
+/// The maximum number of link rules that are listed in a fault's description.
 const RULES_NAMED_MAX: usize = 4;
 
-/// Where a fault was put, and until when it holds there.
+/// The state of a fault's lease on one node.
 #[derive(Clone, Copy, Debug)]
 struct Placed {
     epoch: Epoch,
@@ -41,44 +41,44 @@ struct Placed {
     taken: bool,
 }
 
-/// A fault of this session.
+/// A fault that this session has injected.
 #[derive(Clone, Debug)]
 pub(super) struct OwnFault {
     pub(super) number: u64,
     pub(super) text: String,
-    /// Rules of single directed links.
+    /// The fault's link rules, each for one directed link.
     links: Vec<(Links, LinkRule)>,
     disk_delay_us: Option<u64>,
     disk_full: bool,
     clock_rate: Option<ClockRate>,
-    /// The nodes that it touches.
+    /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
-    /// When it ends; `None`: it stays until it is healed.
+    /// The time at which the fault expires, or `None` if it lasts until healed.
     until: Option<Instant>,
     placed: BTreeMap<NodeId, Placed>,
-    /// Nodes were asked to take it, and have not all answered.
+    /// Whether some nodes have yet to answer the initial request to install the fault.
     pub(super) settling: bool,
 }
 
-/// What a fault is to do.
+/// The effects of a fault.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultSpec {
-    /// In the grammar's words.
+    /// A description of the fault, in command syntax.
     pub(super) text: String,
     pub(super) links: Vec<(Links, LinkRule)>,
     pub(super) disk_delay_us: Option<u64>,
     pub(super) disk_full: bool,
     pub(super) clock_rate: Option<ClockRate>,
-    /// The nodes that it touches.
+    /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
 }
 
-/// What is to be done on nodes because a fault has changed.
+/// The requests that update the nodes after faults have been modified.
 #[derive(Clone, Debug)]
 pub(super) struct Changed {
-    /// Take the fault away there.
+    /// The faults to remove, as pairs of node and fault number.
     pub(super) heal: Vec<(NodeId, u64)>,
-    /// Put it there again as it is now.
+    /// The modified faults to reinstall on each node.
     pub(super) put: Vec<(NodeId, Fault)>,
 }
 
@@ -87,7 +87,7 @@ impl OwnFault {
         self.until.map_or(RENEWED_LEASE, |until| until.saturating_duration_since(now))
     }
 
-    /// As it goes to a node now.
+    /// Returns the fault in the form sent to nodes, with its remaining duration.
     pub(super) fn request(&self, now: Instant) -> Fault {
         Fault {
             number: self.number,
@@ -100,12 +100,12 @@ impl OwnFault {
         }
     }
 
-    /// A node was asked to take it, or has answered.
+    /// Records that the fault was sent to a node, and whether the node has accepted it.
     pub(super) fn place(&mut self, node: NodeId, epoch: Epoch, taken: bool, now: Instant) {
         self.placed.insert(node, Placed { epoch, at: now, until: now + self.lease(now), taken });
     }
 
-    /// Whether a node, in its present start, should be asked to take it or to keep it longer.
+    /// Returns whether the fault must be installed or renewed on this incarnation of a node.
     fn is_due(&self, node: NodeId, epoch: Epoch, now: Instant) -> bool {
         let Some(placed) = self.placed.get(&node).filter(|placed| placed.epoch == epoch) else { return true };
         if !placed.taken {
@@ -127,7 +127,7 @@ pub(super) struct OwnFaults {
 }
 
 impl OwnFaults {
-    /// A new one, to be put in force.
+    /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.numbers += 1;
         let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, nodes } = spec;
@@ -146,7 +146,7 @@ impl OwnFaults {
         self.numbers
     }
 
-    /// Whether this rule is to be on that link.
+    /// Returns whether any of the session's faults contains this link rule.
     pub(super) fn want(&self, link: &LinkState) -> bool {
         self.all.iter().any(|fault| fault.links.contains(&(link.links, link.rule)))
     }
@@ -160,7 +160,7 @@ impl OwnFaults {
         Some(self.all.remove(place))
     }
 
-    /// Faults that are over by themselves are forgotten, and those that somebody has healed.
+    /// Forgets the faults that have expired or that another console has healed.
     pub(super) fn forget_healed(&mut self, session: u128, states: &BTreeMap<NodeId, Arc<MemberState>>, now: Instant) {
         self.all.retain(|fault| fault.until.is_none_or(|until| until > now));
         self.all.retain(|fault| {
@@ -177,14 +177,15 @@ impl OwnFaults {
         });
     }
 
-    /// What is to be put on which nodes now, of those that are there since these starts.
+    /// Returns the faults that must now be installed or renewed on the connected nodes.
     pub(super) fn due(&mut self, live: &BTreeMap<NodeId, Epoch>, now: Instant) -> Vec<(NodeId, Fault)> {
         let mut due = Vec::new();
         for fault in self.all.iter_mut().filter(|fault| !fault.settling) {
             let nodes: Vec<_> = live.iter().filter(|(node, _)| fault.nodes.contains(node)).collect();
             for (node, epoch) in nodes {
                 if fault.is_due(*node, *epoch, now) {
-                    // Not asked again before there was time for an answer.
+                    // Record the attempt, so that the fault is not resent before the node can
+                    // reply.
                     fault.place(*node, *epoch, false, now);
                     due.push((*node, fault.request(now)));
                 }
@@ -193,14 +194,15 @@ impl OwnFaults {
         due
     }
 
-    /// Nodes have stood still: what they held may have ended meanwhile.
+    /// Schedules the faults of resumed nodes for reinstallation, because leases can expire during a
+    /// pause.
     pub(super) fn put_again(&mut self, stood_still: impl Fn(NodeId) -> bool) {
         for fault in &mut self.all {
             fault.placed.retain(|node, _| !stood_still(*node));
         }
     }
 
-    /// Takes away what faults but `except` do to links, as far as `ends` says so of a rule on one directed link.
+    /// Removes the link rules that match a predicate from all faults other than `except`.
     pub(super) fn thin_links(
         &mut self,
         except: Option<u64>,
@@ -211,7 +213,7 @@ impl OwnFaults {
             let before = fault.links.len();
             fault.links.retain(|(links, rule)| match links {
                 Links::One { from, to } => !ends(*from, *to, *rule),
-                // They are kept as single directed links.
+                // These variants do not occur, because rules are stored per directed link.
                 Links::Between(..) | Links::Of(_) | Links::All => true,
             });
             if fault.links.len() < before {
@@ -221,7 +223,7 @@ impl OwnFaults {
         })
     }
 
-    /// Takes delays of these disks away from faults but `except`.
+    /// Removes the disk delays of `nodes` from all faults other than `except`.
     pub(super) fn thin_disks(&mut self, except: Option<u64>, nodes: &BTreeSet<NodeId>, now: Instant) -> Changed {
         self.change(except, now, |fault| {
             let Some(delay_us) = fault.disk_delay_us else { return };
@@ -232,7 +234,7 @@ impl OwnFaults {
         })
     }
 
-    /// Lets faults but `except` leave the clocks of these nodes alone.
+    /// Removes the clock skews of `nodes` from all faults other than `except`.
     pub(super) fn thin_clocks(&mut self, except: Option<u64>, nodes: &BTreeSet<NodeId>, now: Instant) -> Changed {
         self.change(except, now, |fault| {
             let Some(rate) = fault.clock_rate else { return };
@@ -243,7 +245,8 @@ impl OwnFaults {
         })
     }
 
-    /// Forgets older faults that do the same as this one; gives where they are to be healed.
+    /// Forgets older faults that are identical to fault `number`, and returns the leases to remove
+    /// from the nodes.
     pub(super) fn drop_twins(&mut self, number: u64) -> Vec<(NodeId, u64)> {
         let Some(newest) = self.get(number).cloned() else { return Vec::new() };
         let same = |fault: &mut OwnFault| {
@@ -272,13 +275,13 @@ impl OwnFaults {
     }
 }
 
-/// The same operation on each of these nodes, in the grammar's words.
+/// Formats an operation once for each node, in command syntax.
 pub(super) fn each<'a>(nodes: impl IntoIterator<Item = &'a NodeId>, operation: impl Fn(Target) -> Operation) -> String {
     let one = |node: &NodeId| grammar::print(&operation(Target::Node(*node)));
     nodes.into_iter().map(one).collect::<Vec<_>>().join("; ")
 }
 
-/// Rules in the grammar's words; two directions of one link are named together.
+/// Formats link rules in command syntax, combining the two directions of a link.
 fn describe_links(rules: &[(Links, LinkRule)]) -> String {
     let mut named: Vec<(Links, LinkRule)> = Vec::new();
     for (links, rule) in rules {
@@ -297,7 +300,7 @@ fn describe_links(rules: &[(Links, LinkRule)]) -> String {
     words.join("; ")
 }
 
-/// Whether one rule takes the place of another on the same link.
+/// Returns whether two rules are of the same kind, so that one replaces the other on a link.
 pub(super) fn is_same_sort(one: LinkRule, other: LinkRule) -> bool {
     match (one, other) {
         (LinkRule::Cut { kind }, LinkRule::Cut { kind: of }) => kind == of,
@@ -305,7 +308,7 @@ pub(super) fn is_same_sort(one: LinkRule, other: LinkRule) -> bool {
     }
 }
 
-/// Rules as rules of single directed links between the members.
+/// Expands link rules into one rule per directed link between the members.
 pub(super) fn single_links(members: &[NodeId], rules: &[(Links, LinkRule)]) -> Vec<(Links, LinkRule)> {
     let mut all = Rules::new(members.iter().copied(), 0);
     for (links, rule) in rules {
@@ -314,7 +317,7 @@ pub(super) fn single_links(members: &[NodeId], rules: &[(Links, LinkRule)]) -> V
     all.list().collect()
 }
 
-/// The nodes at either end of single directed links.
+/// Returns the nodes at either end of the given links.
 pub(super) fn touched(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
     let ends = |(links, _): &(Links, LinkRule)| match links {
         Links::One { from, to } => vec![*from, *to],
@@ -325,16 +328,17 @@ pub(super) fn touched(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
     rules.iter().flat_map(ends).collect()
 }
 
-/// Faults as they are shown: what nodes report, the same one once.
+/// The faults that the nodes report, deduplicated for display.
 #[derive(Debug, Default)]
 pub(super) struct Reported {
-    /// Number, and since when in session time, by session and number there.
+    /// Maps each fault's `(session, number)` to its display number and the time it was first seen.
     seen: BTreeMap<(u128, u64), (u64, u64)>,
     numbers: u64,
 }
 
 impl Reported {
-    /// Merges what the nodes report. Gives the faults, and in words what came and went.
+    /// Merges the faults that the nodes report. Returns the active faults, and a message for each
+    /// fault that appeared or was healed.
     pub(super) fn merge(
         &mut self,
         session: u128,

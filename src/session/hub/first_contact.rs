@@ -1,4 +1,4 @@
-//! The start of a session with a remote cluster: waiting for its first answers.
+//! Waits for the first responses when attaching to a remote cluster.
 
 use std::time::Duration;
 
@@ -7,20 +7,23 @@ use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
 
-/// How long addresses are tried at which nobody listens: nodes that were started a moment ago are waited for.
+/// How long to retry while nothing listens at any address, in case the nodes are just starting.
 const NOBODY_FOR: Duration = Duration::from_secs(1);
 
-/// How long the first answer of any address may take.
+/// The timeout for the first response from any address.
 const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long the other endpoints get to answer after the first. A frozen node delays each command by this much.
+/// How long to wait for the other endpoints after the first responds. A frozen node delays each CLI
+/// command by this much.
 const OTHERS_WITHIN: Duration = Duration::from_millis(300);
 
-/// The same if the first lists fewer members than there are endpoints, as a node that was restored alone does.
+/// How long to wait for the other endpoints if the first lists fewer members than there are
+/// endpoints. Such a node may have been restored as a separate cluster.
 const UNLISTED_WITHIN: Duration = Duration::from_secs(3);
 
 impl Hub {
-    /// Also tries `fallback`, unless a listed address names the members promptly.
+    /// Connects to the fallback addresses, unless a primary address promptly reports the
+    /// membership.
     pub(crate) async fn fall_back_to(&mut self, fallback: &[String]) {
         while !fallback.is_empty() && self.clock.now() < self.started + OTHERS_WITHIN {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
@@ -34,8 +37,8 @@ impl Hub {
         }
     }
 
-    /// Ready when any node answers; fails at once where all refuse this console, after a second where nobody is there,
-    /// and when none answers within five seconds.
+    /// Waits until any node responds. Fails immediately if all nodes reject the console, after one
+    /// second if nothing is listening, and otherwise after five seconds.
     pub(crate) async fn reached(&mut self) -> Result<(), ClusterError> {
         loop {
             self.nodes.read_sightings();
@@ -66,7 +69,8 @@ impl Hub {
         }
     }
 
-    /// Waits briefly for most endpoints to agree, so that the fastest one does not decide which cluster is shown.
+    /// Waits briefly for most endpoints to agree, so that the fastest one does not decide which
+    /// cluster is shown.
     async fn choose_cluster(&mut self) {
         let (given, began) = (self.launcher.addresses(), self.clock.now());
         while self.nodes.is_connecting(&given) {
@@ -74,7 +78,8 @@ impl Hub {
             let (agreeing, listed) =
                 all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
             let limit = if listed < all.len() { UNLISTED_WITHIN } else { OTHERS_WITHIN };
-            // Later, nothing waits for a polled server that is not a member, although that is a finding.
+            // Wait for servers that may not be members. They should raise an alarm, but later steps
+            // wait only for members.
             let awaits_outsider = listed < all.len() && all.iter().any(|node| node.polled().is_some());
             if (agreeing > all.len() / 2 && !awaits_outsider) || self.clock.now() >= began + limit {
                 break;
@@ -85,7 +90,8 @@ impl Hub {
         self.nodes.look(self.clock.now());
     }
 
-    /// Fails if the given endpoints belong to different clusters: which one a command went to would depend on which answered first.
+    /// Fails if the endpoints belong to different clusters. Otherwise, a command would go to
+    /// whichever cluster responded first.
     pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
         let (given, until) = (self.launcher.addresses(), self.clock.now() + OTHERS_WITHIN);
         while self.nodes.is_connecting(&given) && self.clock.now() < until {

@@ -1,9 +1,7 @@
-//! An idle cluster is asked for its state once a second, instead of streaming it twenty times.
+//! Reduces the update rate of an idle cluster from twenty views per second to one.
 //!
-//! Any event, a lost connection or an operation ends the wait at once.
-//!
-//! Kept true: all nodes are asked together just before a view is made, so its reports are as fresh as those of any other view.
-//! Not here: what counts as idle (`insight/`).
+//! Any event, lost connection or operation restores the full rate immediately. All nodes are polled
+//! just before each idle view, so its reports are as fresh as those in any other view.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,21 +14,22 @@ use crate::insight;
 use crate::model::Request;
 use crate::transport::net::BoxFuture;
 
-/// Nothing has happened for so long before a cluster counts as idle.
+/// A cluster is considered idle after this long without events or operations.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
-/// Time between two views of an idle cluster, in microseconds.
+/// The interval between views of an idle cluster, in microseconds.
 const VIEW_EVERY_US: u64 = 1_000_000;
-/// Time between two states that nobody asked for.
+/// The interval at which idle nodes report their state without being polled.
 const UNASKED_EVERY: Duration = Duration::from_secs(5);
-/// The longest wait for the states.
+/// How long to wait for the nodes' states after polling them.
 const STATES_WITHIN: Duration = Duration::from_millis(500);
-/// Time between two checks whether they have come.
+/// The interval between checks for the requested node states.
 const LOOK_EVERY: Duration = Duration::from_millis(3);
-/// Time between two views of a quiet cluster in slow motion, where people still watch timers and heartbeats.
+/// The interval between views of a quiet slow-motion cluster, whose timers and heartbeats are still
+/// animated.
 const QUIET_DEMO_EVERY: Duration = Duration::from_millis(200);
 
 impl Hub {
-    /// The time until the next view, while the nodes stream their states.
+    /// Returns the time until the next view while the cluster is not idle.
     pub(super) fn view_interval(&self) -> Duration {
         if !self.statuses.is_empty() || !self.steps.is_empty() {
             return VIEW_WHEN_ASKED;
@@ -40,10 +39,10 @@ impl Hub {
         if is_quiet { QUIET_DEMO_EVERY } else { VIEW_EVERY }
     }
 
-    /// While the cluster is idle: one future for each node, which is ready when that changes.
+    /// If the cluster is idle, returns a future for each node that resolves on new activity.
     fn news_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
         let is_asked = !self.waits.is_empty() || !self.statuses.is_empty() || !self.pending.is_empty();
-        // Each request to nodes that is under way holds a sender.
+        // Each in-flight request to the nodes holds a clone of the sender.
         let is_asking = self.continuations.strong_count() > 1;
         if is_asked || is_asking || !self.spec.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
             return None;
@@ -56,7 +55,8 @@ impl Hub {
         Some(news)
     }
 
-    /// Makes one view a second for as long as the cluster is idle. Returns the request that ended that, if one did.
+    /// Publishes one view per second while the cluster is idle. Returns the request that ended the
+    /// idle period, if any.
     pub(super) async fn idle(&mut self, asked: &mut mpsc::Receiver<Request>) -> Option<Request> {
         let mut request = None;
         while let Some(news) = self.news_if_idle() {

@@ -1,8 +1,7 @@
-//! Putting faults on links, disks and clocks, and healing them.
+//! Injects and heals faults on links, disks and clocks.
 //!
-//! Kept true: a fault is in force on all nodes that it touches and that are there, or on none; what was healed is in nobody's
-//! way, although older reports still have it.
-//! Not here: what is kept of them (`faults.rs`), which majority a fault takes (`model/impact.rs`).
+//! A fault is installed on all connected nodes that it affects, or on none. A healed fault never
+//! blocks a later operation, even if stale reports still list it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,31 +22,32 @@ use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::units::exact_duration;
 
-/// Faults last so long when nothing else is said …
+/// The default duration of a fault.
 const FAULT_TTL: Duration = Duration::from_mins(1);
-/// … and so long when they take the majority away.
+/// The default duration of a fault that leaves the cluster without a quorum.
 const QUORUM_FAULT_TTL: Duration = Duration::from_secs(30);
 
-/// Nothing passes.
+/// The link rule that drops all messages.
 const CUT: LinkRule = LinkRule::Cut { kind: None };
 
-/// A fault that is to be put in force.
+/// A fault that is about to be injected.
 struct NewFault {
     spec: FaultSpec,
-    /// Which nodes an operator named.
+    /// The nodes as the user specified them.
     target: Target,
-    /// It takes the place of all that cuts links.
+    /// Whether the fault replaces all existing link cuts.
     ends_cuts: bool,
     done: String,
 }
 
-/// A node of the console's own cluster that has just started is armed in a moment, and gets its faults then.
+/// Returns whether a node refused a fault because it has not received `Arm` yet. A local node that
+/// has just started will shortly receive both.
 const fn is_early((_, answer): &(NodeId, Answered)) -> bool {
     matches!(answer, Ok(NodeReply::Refused { code: RefusalCode::NotArmed, .. }))
 }
 
 impl Hub {
-    /// Puts this session's faults where they should be and are not.
+    /// Renews the session's faults, and installs them on nodes that lack them.
     pub(super) fn keep_faults(&mut self) {
         if self.own.all.is_empty() {
             return;
@@ -75,8 +75,10 @@ impl Hub {
         }
     }
 
-    /// The rules on links, as nodes report them. What a node reported before something was healed counts only as far as this
-    /// session still wants it: in a cluster of its own nobody else puts rules on links.
+    /// Returns the link rules that the nodes report.
+    ///
+    /// In a cluster that the console started, only this session adds rules. Rules that the session
+    /// has healed are therefore filtered out of stale reports.
     pub(super) fn links(&self, states: &[Arc<MemberState>]) -> Vec<LinkState> {
         let healed_at = self.healed_at.filter(|_| self.capabilities.is_own);
         let mut links = Vec::new();
@@ -91,7 +93,7 @@ impl Hub {
         links
     }
 
-    /// Nodes have answered that they healed something.
+    /// Publishes a new view after the nodes have confirmed that a fault is healed.
     fn publish_healed(&mut self) {
         self.healed_at = Some(self.clock.now());
         self.publish();
@@ -213,7 +215,8 @@ impl Hub {
         self.put(id, NewFault { spec, target, ends_cuts: false, done })
     }
 
-    /// Ends what this session did. What is still `there` although it did nothing is somebody else's, who is not told by a zero.
+    /// Removes faults that this session injected. Fails if the fault is active but belongs to
+    /// another console, because only an explicit `heal` may remove such a fault.
     fn end_own(&mut self, id: OperationId, changed: Changed, there: bool, heal: &Operation, done: String) -> Begun {
         if there && changed.heal.is_empty() && changed.put.is_empty() {
             let why = format!("another console injected that fault: use `{}` to remove it", grammar::print(heal));
@@ -222,7 +225,7 @@ impl Hub {
         Ok(self.apply(id, Vec::new(), changed, done))
     }
 
-    /// Damages a file of a node that does not run.
+    /// Corrupts a file of a stopped node.
     pub(super) fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Begun {
         self.members().known(Some(node))?;
         if self.launcher.is_alive(node) {
@@ -233,7 +236,7 @@ impl Hub {
         flipped.map(Progress::Done).map_err(|why| Refused::new(RefusalCode::Invalid, why))
     }
 
-    /// Puts a fault on all nodes that it touches, or on none.
+    /// Installs a fault on all nodes that it affects, or on none.
     fn put(&mut self, id: OperationId, new: NewFault) -> Begun {
         let NewFault { spec, target, ends_cuts, done } = new;
         let FaultSpec { links, disk_delay_us, clock_rate, nodes: all, .. } = spec.clone();
@@ -242,7 +245,7 @@ impl Hub {
             impact::leaves_no_majority(&view.members, &view.links, &links)
         };
         let usual = if takes_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
-        // A cluster of the console's own keeps a fault until it is healed.
+        // In a cluster that the console started, a fault lasts until it is healed.
         let (ttl, for_how_long) = match self.spec.faults_last {
             _ if self.capabilities.is_own => (None, String::new()),
             FaultsLast::For(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
@@ -302,7 +305,7 @@ impl Hub {
         Ok(Progress::Later)
     }
 
-    /// Nodes have taken a fault.
+    /// Records that the nodes have accepted a fault.
     fn placed(&mut self, number: u64, answers: &Answers) {
         let now = self.clock.now();
         let epochs: Vec<_> = answers.iter().filter_map(|(node, _)| Some((*node, self.nodes.greeted(*node)?))).collect();
@@ -314,7 +317,7 @@ impl Hub {
         }
     }
 
-    /// Some nodes have refused a fault: it goes from all.
+    /// Removes a fault from all nodes after some of them refused it.
     fn take_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_took_it: bool) {
         let healed = self.heal_own(&[number]);
         let others = if others_took_it { "; the fault was undone on the other nodes" } else { "" };
@@ -325,7 +328,7 @@ impl Hub {
         });
     }
 
-    /// Takes faults of this session away, and forgets them.
+    /// Heals and forgets the given faults of this session.
     pub(super) fn heal_own(&mut self, numbers: &[u64]) -> impl Future<Output = Answers> + Send + use<> {
         let faults: Vec<_> = numbers.iter().filter_map(|number| self.own.remove(*number)).collect();
         let asks = faults.iter().flat_map(|fault| {
@@ -335,8 +338,8 @@ impl Hub {
         self.ask_nodes(self.heal_crashed(asks.collect()), ANSWER_WITHIN)
     }
 
-    /// Passes heal requests to the console's own crashed nodes, and returns the requests for the other nodes. The links and the disk
-    /// of an in-process node keep their faults across a crash.
+    /// Sends the heal requests that target crashed local nodes, and returns the remaining requests.
+    /// The links and disk of an in-process node keep their faults across a crash.
     fn heal_crashed(&self, mut asks: Vec<Ask>) -> Vec<Ask> {
         let is_own = !self.launcher.nodes().is_empty();
         for (node, request, _) in asks.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {
@@ -373,7 +376,8 @@ impl Hub {
         Ok(self.apply(id, asks, changed, format!("{links} is healed")))
     }
 
-    /// Asks for these, then heals and puts again what has changed; answers `done` when all is in force.
+    /// Sends the requests in `first`, then heals and reinstalls the modified faults. Answers the
+    /// operation with `done` when all nodes have confirmed.
     fn apply(&mut self, id: OperationId, first: Vec<Ask>, changed: Changed, done: String) -> Progress {
         let is_there = |node: NodeId| self.nodes.live(node).is_some();
         let heal = changed.heal.into_iter().map(|(node, fault)| (node, NodeRequest::HealFault { fault }, None));
@@ -386,7 +390,7 @@ impl Hub {
         }
         let healed = self.ask_nodes(heal, ANSWER_WITHIN);
         self.later(healed, move |hub, healed: Answers| {
-            // After healing: what is put again goes over what was there.
+            // Reinstall faults only after healing, so that the heal requests cannot remove them.
             let asked = hub.ask_nodes(put, ANSWER_WITHIN);
             hub.later(asked, move |hub, answers: Answers| {
                 let refused = [refusals(&healed), refusals(&answers)].concat();
@@ -398,7 +402,7 @@ impl Hub {
     }
 }
 
-/// What a rule does to messages, as a noun.
+/// Returns a noun that describes the effect of a link rule.
 const fn what_it_does(rule: LinkRule) -> &'static str {
     match rule {
         LinkRule::Cut { .. } => "cut",

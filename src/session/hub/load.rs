@@ -1,4 +1,4 @@
-//! The load of `load RATE`: commands that are submitted at a fixed rate.
+//! Implements `load RATE`, which submits commands at a fixed rate.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -9,16 +9,16 @@ use crate::model::{Answer, LoadView};
 use crate::node::ClientOutcome;
 use crate::util::sync::lock;
 
-/// Requests of the automatic load that wait at the same time; what is beyond is not sent.
+/// The maximum number of in-flight load commands. Further commands are skipped.
 const LOAD_WAITING_MAX: u64 = 1_024;
 
-/// What a load came to, counted by kind of outcome.
+/// The number of load commands with each outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LoadCount {
     pub(super) applied: u64,
     pub(super) not_applied: u64,
     pub(super) unknown: u64,
-    /// Not even sent, because too many were waiting.
+    /// The number of commands skipped because too many were in flight.
     pub(super) held_back: u64,
 }
 
@@ -33,7 +33,7 @@ impl fmt::Display for LoadCount {
     }
 }
 
-/// A load that runs.
+/// A running load generator, which stops when dropped.
 pub(super) struct Load {
     per_second: u32,
     until_us: Option<u64>,
@@ -41,7 +41,8 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Submits so many of the machine's commands a second of cluster time; `finished` gets the count at the end.
+    /// Starts submitting `per_second` commands per second of cluster time. Calls `finished` with
+    /// the totals at the end.
     pub(super) fn start(
         clients: Clients,
         commands: &'static dyn CommandSet,

@@ -1,10 +1,9 @@
-//! Changing the members of a cluster, step by step (paper §6, thesis 4).
+//! Changes the cluster's membership step by step (Raft paper §6, thesis chapter 4).
 //!
-//! A new node is started, added as a learner, and promoted when it has the log. Each step is decided on the configuration
-//! that the step before has led to, so that it acts once, whoever else changes the members at the same time.
-//!
-//! Kept true: an operation is answered when its last step is committed; none is taken twice.
-//! Not here: what is planned and refused (`model/member_plan.rs`), how a configuration changes (`raft/membership.rs`), who starts nodes (`launcher.rs`).
+//! A new node is started, added as a learner, and promoted once it has caught up. Each step is
+//! conditional on the configuration produced by the previous step, so it takes effect at most once
+//! even if another console changes the membership concurrently. The operation is answered when its
+//! last step is committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,16 +20,19 @@ use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
 use crate::session::clock::SessionClock;
 use crate::transport::address::is_same;
 
-/// How long a step may take: a new node may need the whole state.
+/// The timeout for one step of a membership change. A new node may need to download the whole
+/// state.
 const STEP_WITHIN: Duration = Duration::from_mins(2);
 
-/// How long a step is asked for again while nobody works on it: a leader may have to be elected, a new node to be started.
+/// How long a membership change is retried while no leader is working on it. This allows time for
+/// an election, or for a new node to start.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
-/// Time between two attempts.
+/// The delay between attempts at a membership change.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// The same while the leader works on the step. Each attempt is a line in its audit log.
+/// The delay between attempts while the leader is working on the change. It is long because each
+/// attempt adds a line to the audit log.
 const UNDER_WAY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 impl Hub {
@@ -69,7 +71,8 @@ impl Hub {
         Ok(Progress::Later)
     }
 
-    /// Refuses an address that another member has, and a repeated `add` that names another address than the first.
+    /// Rejects an address that belongs to another member, and an attempt to add an existing member
+    /// with a different address.
     fn check_address(&self, operation: &MemberOperation, members: &Configuration) -> Result<(), Refused> {
         let (node, address, leaving) = match operation {
             MemberOperation::Add { node, address: Some(address), .. } | MemberOperation::Move { node, address } => {
@@ -98,12 +101,13 @@ impl Hub {
         }
     }
 
-    /// Starts the new node, if nodes are started here, and fills its address in.
+    /// Starts the new node if the console manages the nodes, and writes its address into the
+    /// change.
     fn start_new(&mut self, new: NodeId, first: &mut [MemberChange]) -> Result<(), Refused> {
         let started = self.launcher.add(new).map_err(|why| Refused::new(RefusalCode::Unsupported, why))?;
         let Some(MemberChange::Add { address, .. }) = first.first_mut() else { return Ok(()) };
         match started {
-            // Who starts it says where it is, whatever was typed.
+            // The launcher's address overrides any address that the user typed.
             Some(known) => *address = known,
             None if address.is_empty() => {
                 let why = format!(
@@ -119,7 +123,7 @@ impl Hub {
     }
 }
 
-/// What holds when an operation is done.
+/// Returns the success message for a membership operation.
 fn done(operation: &MemberOperation) -> String {
     match operation {
         MemberOperation::Add { node, learner: true, .. } | MemberOperation::Demote(node) => {
@@ -156,7 +160,8 @@ async fn carry_out(
     Ok(())
 }
 
-/// Waits until a leader shows that these members are committed: an earlier attempt may not have finished.
+/// Waits until a leader reports the wanted membership as committed, in case an earlier attempt is
+/// still in progress.
 async fn confirm(
     wanted: &Configuration,
     mut views: watch::Receiver<Arc<ClusterView>>,
@@ -176,7 +181,7 @@ fn has_same_members(one: &Configuration, other: &Configuration) -> bool {
     (one.voters(), one.learners(), one.addresses()) == (other.voters(), other.learners(), other.addresses())
 }
 
-/// One entry of the log, or two where voters change.
+/// One step of a membership change. It takes one log entry, or two if the voters change.
 struct Step {
     changes: Vec<MemberChange>,
     now: Configuration,
@@ -184,8 +189,10 @@ struct Step {
 }
 
 impl Step {
-    /// Asks for the step until it is taken, or certainly is not. A leader that fails may take the step with it, so the next one is
-    /// asked again: the step is decided on the members of now, and so cannot be taken twice.
+    /// Requests the membership change until it commits or fails.
+    ///
+    /// A leader crash may lose the change, so the request is repeated to the next leader. It is
+    /// conditional on the current configuration, and so cannot be applied twice.
     async fn take(
         &self,
         clients: &Clients,
@@ -211,13 +218,14 @@ impl Step {
             };
             let is_under_way = why == FailureReason::ChangeInProgress;
             let why = why.to_string();
-            // The promotion that is under way may be that of an interrupted attempt at this very step.
+            // The promotion in progress may come from an interrupted attempt at this same step.
             may_be_taken |=
                 is_under_way && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
             if is_under_way && !may_be_taken {
                 return Err(Refused::new(RefusalCode::NotReady, why));
             }
-            // A request times out long before a new node has a large state, and the leader goes on with it.
+            // A request can time out while a new node downloads a large state, but the leader
+            // continues the change.
             let is_ours = is_under_way && may_be_taken;
             if is_ours {
                 silent_until = until.min(clock.now() + SILENT_FOR);
@@ -232,7 +240,7 @@ impl Step {
         }
     }
 
-    /// Waits until the members are others than those before the step; `None` if they still are not at `until`.
+    /// Waits for a new membership to be committed. Returns `None` if the deadline passes first.
     async fn reached(
         &self,
         views: &mut watch::Receiver<Arc<ClusterView>>,
@@ -256,7 +264,8 @@ impl Step {
         Refused::unknown(why)
     }
 
-    /// Whether these members are what the step leads to, and not what somebody else has made of them.
+    /// Checks that the new membership is the intended one, and not the result of a concurrent
+    /// change.
     fn is_done(&self, now: Configuration) -> Result<Configuration, Refused> {
         if has_same_members(&now, &self.wanted) {
             return Ok(now);
@@ -265,7 +274,8 @@ impl Step {
     }
 }
 
-/// Why a step has not succeeded. It counts as refused only if no attempt can have reached a log.
+/// Returns the error for a failed step. The outcome is unknown if any attempt may have reached a
+/// log.
 fn failure(why: String, may_be_taken: bool) -> Refused {
     if may_be_taken {
         Refused::unknown(format!("{why}; the change may still take effect: see `status`, or run the command again"))
@@ -274,13 +284,13 @@ fn failure(why: String, may_be_taken: bool) -> Refused {
     }
 }
 
-/// The members by the leader's log, if their last change is complete and committed.
+/// Returns the leader's configuration if it is committed and not a joint configuration.
 fn committed(view: &ClusterView) -> Option<&Configuration> {
     let status = view.leader()?.status()?;
     Some(&status.configuration).filter(|members| !members.is_joint() && members.index() <= status.commit)
 }
 
-/// The same, if they were changed by an entry after `before`.
+/// Returns the committed configuration if the membership changed after index `before`.
 fn settled(view: &ClusterView, before: Index) -> Option<Configuration> {
     committed(view).filter(|members| members.members_since() > before).cloned()
 }

@@ -1,26 +1,12 @@
-//! The one coordinator of a cluster, whoever runs its nodes.
+//! The hub is the task that coordinates a session.
 //!
-//! One task, the hub, holds the ways to all members: it publishes what they report as one view, tells what happens on the
-//! session's own clock, and carries operations out by asking nodes, or the launcher where that takes a parent. Nothing
-//! that takes time stops it: what was asked of nodes comes back to it as something to do.
+//! The hub holds the connections to all members. It merges their reports into one view, emits their
+//! events, and executes operations through the members or the launcher. Slow work runs in separate
+//! tasks, which send their results back as continuations, so the hub never waits for it.
 //!
-//! | file | what |
-//! | --- | --- |
-//! | `mod.rs` | the task, its ticks and its view |
-//! | `nodes.rs` | members and the ways to them |
-//! | `operations.rs`, `targets.rs` | what an operator asks, and which nodes are meant |
-//! | `inject.rs`, `faults.rs` | faults on links and disks; what is kept of them |
-//! | `clients.rs` | clients find the leader and ask once |
-//! | `idle.rs` | fewer looks while nothing happens |
-//! | `before.rs` | what was before the session |
-//! | `backups.rs` | the state of the cluster in a file |
-//! | `safety.rs` | whether the rules of Raft hold |
-//! | `conditions.rs`, `step.rs` | what is waited for |
-//! | `view.rs` | what can never be until somebody acts |
-//!
-//! Kept true: each operation gets one answer; what is in the view was reported by a node; a session that ends heals its
-//! own faults where the cluster goes on without it; time comes from the launcher's clock alone.
-//! Not here: connections (`member.rs`), starting and killing nodes (`launcher.rs`).
+//! Every operation gets exactly one answer. The view shows what the nodes have reported, and not
+//! what was requested of them. If the cluster outlives the session, the hub heals the session's
+//! faults on exit. The hub reads time only from the launcher's clock.
 
 mod alarms;
 pub(crate) mod backups;
@@ -76,58 +62,60 @@ use faults::{OwnFaults, Reported};
 use load::Load;
 use nodes::Nodes;
 
-/// Real time between two looks at the nodes, and between two of their reports.
+/// The real-time interval at which nodes report their state and the view is updated.
 const VIEW_EVERY: Duration = Duration::from_millis(50);
 
-/// The same while somebody waits for the state of the cluster.
+/// The interval between view updates while a status or step request is pending.
 const VIEW_WHEN_ASKED: Duration = Duration::from_millis(10);
 
-/// How long the state of the cluster waits for a node that runs and is silent.
+/// How long a status request waits for a report from a running node.
 const STATUS_WITHIN: Duration = Duration::from_millis(1_500);
 
-/// A view is published so often even if nothing is heard: ages grow.
+/// The view is published at least this often, so that the displayed ages keep advancing.
 const VIEW_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
 
-/// How long a node may take to answer what is no command.
+/// The timeout for requests to nodes, except for client requests.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 
-/// How long healing the session's own faults may take at the end.
+/// The timeout for healing the session's faults during shutdown.
 const HEAL_WITHIN: Duration = Duration::from_millis(400);
 
-/// Queue of a session's observations.
+/// The capacity of the channel that carries events and answers to the session.
 const OBSERVATIONS_MAX: usize = 8_192;
 
-/// How long the nodes of the session's own cluster are armed each time; they are armed again at half of it.
+/// How long each `Arm` request unlocks a cluster that the console started. The request is renewed
+/// after half this time.
 const OWN_ARM: Duration = Duration::from_mins(50);
 
-/// How long the faults of a session last, in a cluster that runs elsewhere.
+/// How long injected faults last in a remote cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FaultsLast {
-    /// A minute, and half of that where they take the majority away.
+    /// Faults last one minute, or 30 seconds if they leave the cluster without a quorum.
     #[default]
     Usual,
-    /// So long.
+    /// Faults last for the given duration.
     For(Duration),
-    /// As `Usual`, but the session is that of one command, which is over before.
+    /// Faults are healed when the CLI command exits. The default duration is an upper limit.
     WithCommand,
 }
 
-/// How a session behaves.
+/// The configuration of a session.
 #[derive(Clone, Debug)]
 pub(crate) struct HubSpec {
-    /// The session's number on all nodes; random.
+    /// The random ID that identifies the session to all nodes.
     pub(crate) session: u128,
-    /// The most that may be armed.
+    /// The highest access level that the session may request.
     pub(crate) access: Access,
-    /// How long faults last.
     pub(crate) faults_last: FaultsLast,
-    /// How long a client waits at most, in ticks of 10 ms.
+    /// The timeout for client requests, in ticks of 10 ms.
     pub(crate) client_timeout_ticks: Ticks,
-    /// Follow what happens on nodes: one of them, the leader where it can be, tells of each command that is applied.
+    /// Whether to subscribe to node events. One node, preferably the leader, also reports every
+    /// applied command.
     pub(crate) follow_events: bool,
-    /// Read what happened before the session.
+    /// Whether to read the nodes' journals for events that predate the session.
     pub(crate) reads_journals: bool,
-    /// Hide the values of commands in what happens; `None`: where any node is not on this machine.
+    /// Whether to mask the values of commands in events. `None` masks them if any node is on
+    /// another machine.
     pub(crate) mask_values: Option<bool>,
 }
 
@@ -137,7 +125,7 @@ struct Armed {
     reason: String,
 }
 
-/// What comes back to the hub when nodes have answered.
+/// A callback that runs on the hub's task when a background request completes.
 type Continuation = Box<dyn FnOnce(&mut Hub) + Send>;
 
 pub(crate) struct Hub {
@@ -192,7 +180,7 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
-    /// Opens the ways to the launcher's nodes; must be called within a tokio runtime.
+    /// Connects to the launcher's nodes. Must be called within a tokio runtime.
     pub(crate) fn new(spec: HubSpec, launcher: Box<dyn Launcher>) -> Self {
         let clock = launcher.clock();
         let started = clock.now();
@@ -254,7 +242,7 @@ impl Hub {
         }
     }
 
-    /// Serves a session until it ends.
+    /// Spawns the hub's task, which runs until the session ends.
     pub(crate) fn serve(mut self) -> (Session, Guard) {
         let (operations, asked) = mpsc::channel(256);
         self.publish();
@@ -291,7 +279,8 @@ impl Hub {
                 next_look = (next_look + self.view_interval()).max(self.clock.now());
             }
             tokio::select! {
-                            // So that equal runs stay equal. Each look that is due lets one of these pass.
+                            // So that equal runs stay equal. Each look that is due lets one of
+                            // these pass.
                             biased;
                             Some(then) = continued.recv() => then(&mut self),
                             request = asked.recv() => match request {
@@ -315,7 +304,7 @@ impl Hub {
         }
     }
 
-    /// Heals what this session did, and ends what ends with it.
+    /// Heals the session's faults, and stops any nodes that should not outlive the session.
     async fn leave(&mut self, id: OperationId) {
         self.ended = true;
         self.end_load();
@@ -371,8 +360,9 @@ impl Hub {
         self.settle_statuses();
     }
 
-    /// Answers those who asked for the state, as soon as every node has reported since: what was acknowledged before they
-    /// asked is in it. A node that is silent is not waited for longer than [`STATUS_WITHIN`]; its age tells.
+    /// Answers those who asked for the state, as soon as every node has reported since: what was
+    /// acknowledged before they asked is in it. A node that is silent is not waited for longer than
+    /// [`STATUS_WITHIN`]; its age tells.
     fn settle_statuses(&mut self) {
         if self.statuses.is_empty() {
             return;
@@ -419,17 +409,17 @@ impl Hub {
         let ClusterEvent { at_us, mut what, .. } = event;
         let (masks, commands) = (self.masks_values(), self.commands());
         if let ClusterEventKind::Applied { index, after, command, .. } = &mut what {
-            // Who told before may have told it already.
+            // Skip commands that another node has already reported.
             if *index <= self.applied_told {
                 return;
             }
             let told = std::mem::replace(&mut self.applied_told, *index);
             if told > Index::ZERO {
-                // Applied when nobody was there who told this console.
+                // Count the commands that were applied while no node was reporting to the console.
                 self.miss(after.0.saturating_sub(told.0));
             }
             if masks {
-                // Here, before it is handed to anybody, so that no screen, line or log can forget to.
+                // Mask values at the source, so that no screen or log can leak them.
                 *command = commands.mask_values(command);
             }
         }
@@ -533,7 +523,7 @@ impl Hub {
         }
     }
 
-    /// The commands of the cluster's machine, as far as it is known.
+    /// Returns the command set of the cluster's state machine, or the default if it is unknown.
     fn commands(&self) -> &'static dyn CommandSet {
         let told = || self.nodes.all().iter().find_map(|node| node.sighting.identity.as_ref());
         let by_name = || Some(machine::by_name(told()?.machine.as_ref()?));
@@ -559,7 +549,8 @@ impl Hub {
         }
     }
 
-    /// The most that can be armed; as long as no node has said what it grants, what it was asked for.
+    /// The most that can be armed; as long as no node has said what it grants, what it was asked
+    /// for.
     fn may(&self) -> Access {
         let granted = |node: &nodes::Node| node.sighting.identity.as_ref().map(|identity| identity.access);
         let most = self.nodes.all().iter().filter_map(granted).max();
@@ -598,7 +589,8 @@ impl Hub {
         let (now_us, stopped) = self.clock.cluster_now();
         let (mut faults, told) = self.reported.merge(self.spec.session, &states, &self.faults, now_us);
         if self.capabilities.is_own {
-            // The session renews them for as long as it lives, and nobody else is asked for.
+            // In a cluster that the console started, all faults belong to this session and never
+            // expire.
             for fault in &mut faults {
                 (fault.left_us, fault.by) = (None, None);
             }
@@ -655,7 +647,7 @@ impl Hub {
         view
     }
 
-    /// Looks at the nodes and tells the session what they are now.
+    /// Reads the latest state of the nodes, and publishes a new view.
     fn publish(&mut self) {
         self.look();
         let mut view = self.view();
@@ -665,16 +657,17 @@ impl Hub {
         if let Some(past) = self.score.see(&mut view) {
             self.tell_forecast(&past);
         }
-        // On its own cluster, the console reports the faults themselves, and need not infer them.
+        // In a cluster that the console started, the injected faults are known and need not be
+        // inferred.
         for (node, note) in
             if self.capabilities.is_own && view.is_polled() { Vec::new() } else { self.findings.see(&view) }
         {
             self.tell(ClusterEventKind::Note { node, note });
         }
-        // What ends at the end has not crashed.
+        // Emit run state changes, except during shutdown, when they would look like crashes.
         for node in &view.nodes {
             let before = self.run_states.get(&node.id);
-            // Nothing has happened to a node that this console has not reached yet, or has no route to.
+            // Emit no event for a node that the console has not reached yet or has no route to.
             if before.is_none() && (node.run_state == RunState::Connecting || node.indirect().is_out_of_reach) {
                 continue;
             }

@@ -1,8 +1,7 @@
-//! The members of a cluster, and the ways to them.
+//! Discovers the members of a cluster, and maintains the connections to them.
 //!
-//! Kept true: all members are looked for that any node names; whether a node runs that does not answer is not guessed,
-//! unless it said itself that it was about to end; another cluster's nodes are never mixed in.
-//! Not here: how a node is reached (`member.rs`), what is asked of nodes (`operations.rs`).
+//! The session connects to every member that any node lists, and ignores nodes of other clusters.
+//! An unresponsive node is shown as unreachable instead of down, unless it announced its own exit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,16 +17,17 @@ use crate::model::{
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::member::{Dial, MemberState, NodeHandle, PolledState, Sighting};
 
-/// How long an address that serves another cluster is left alone.
+/// The delay before reconnecting to an address that belongs to another cluster.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
 
-/// The way to one node.
+/// The connection to one node.
 pub(super) struct Node {
     pub(super) address: String,
     pub(super) handle: Arc<dyn NodeHandle>,
-    /// What was known of it when this was looked at last.
+    /// The node's state as of the last poll.
     pub(super) sighting: Sighting,
-    /// How far the session's clock is ahead of the node's since this start of it, in microseconds.
+    /// The node's epoch, and how many microseconds the session's clock is ahead of the node's clock
+    /// in that epoch.
     ahead_us: Option<(Option<Epoch>, i64)>,
 }
 
@@ -40,7 +40,8 @@ impl Node {
         self.sighting.state.as_ref()?.polled.as_ref()
     }
 
-    /// Whether its address may lead to several members. Such a connection is used only if a member has no other.
+    /// Returns whether the address may lead to several members. Such a connection is used only if
+    /// there is no direct one.
     pub(super) fn is_shared(&self) -> bool {
         self.polled().is_some_and(|polled| polled.is_shared_address)
     }
@@ -49,7 +50,7 @@ impl Node {
         self.is_live() && !self.is_shared()
     }
 
-    /// The members that it lists.
+    /// Returns the members that this node lists.
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
         let of_identity = self.sighting.identity.as_ref().map(|identity| &identity.members);
         self.sighting.state.as_ref().map(|state| &state.members).or(of_identity).into_iter().flatten()
@@ -65,7 +66,7 @@ impl Node {
     }
 }
 
-/// The ways to all members that are known.
+/// The connections to all known members.
 pub(super) struct Nodes {
     dial: Dial,
     detail: FollowDetail,
@@ -75,23 +76,25 @@ pub(super) struct Nodes {
     open: Vec<Node>,
     members: BTreeMap<NodeId, Member>,
     labels: BTreeMap<NodeId, MemberLabel>,
-    /// Who votes, by the newest that any node has reported.
+    /// The newest configuration that the nodes have reported.
     configuration: Option<Configuration>,
-    /// Which cluster, once any node has told; and its name.
+    /// The cluster's ID and name, once a node has reported them.
     pub(super) cluster: Option<(u128, String)>,
-    /// Addresses that are not of this cluster, with their alarms and the time of the last check.
+    /// The addresses that belong to other clusters, each with its alarm and the time of the last
+    /// check.
     foreign: BTreeMap<String, (Alarm, Instant)>,
-    /// Since when a member has not been reached that has no open way.
+    /// When each member without a connection was first found unreachable.
     unreached_since: BTreeMap<NodeId, Instant>,
-    /// Nodes that confirmed that they crash: the start that ends with it, and when, in microseconds since the start.
+    /// The nodes that acknowledged a crash request, each with its epoch and the session time of the
+    /// crash in microseconds.
     crashed: BTreeMap<NodeId, (Epoch, u64)>,
-    /// The node that is asked to tell of clients' commands.
+    /// The node that reports applied client commands.
     reporter: Option<NodeId>,
     has_changed: bool,
 }
 
 impl Nodes {
-    /// Opens the ways to these addresses.
+    /// Connects to the given addresses.
     pub(super) fn new(dial: Dial, detail: FollowDetail, addresses: &[String], started: Instant) -> Self {
         let mut nodes = Self {
             dial,
@@ -129,7 +132,7 @@ impl Nodes {
         &self.open
     }
 
-    /// The best connection to a node.
+    /// Returns the best connection to a node, preferring live and direct ones.
     pub(super) fn get(&self, id: NodeId) -> Option<&Node> {
         self.open.iter().filter(|node| node.id() == Some(id)).min_by_key(|node| (!node.is_live(), node.is_shared()))
     }
@@ -142,29 +145,29 @@ impl Nodes {
         self.get(id).filter(|node| node.is_live())
     }
 
-    /// All members, by id.
+    /// Returns the IDs of all members, in ascending order.
     pub(super) fn ids(&self) -> Vec<NodeId> {
         self.members.keys().copied().collect()
     }
 
-    /// Where the other nodes reach a member, if any of them has said so.
+    /// Returns the address at which a member's peers reach it, if known.
     pub(super) fn peer_address(&self, id: NodeId) -> Option<&str> {
         self.members.get(&id).map(|member| member.peer_address.as_str()).filter(|address| !address.is_empty())
     }
 
-    /// The ways to all nodes that can be asked now.
+    /// Returns the handles of all connected members.
     pub(super) fn handles(&self) -> BTreeMap<NodeId, Arc<dyn NodeHandle>> {
         let handle = |id: NodeId| Some((id, Arc::clone(&self.live(id)?.handle)));
         self.members.keys().copied().filter_map(handle).collect()
     }
 
-    /// A node as it is now, so that what is decided on it is done only while it stays so.
+    /// Returns a precondition that holds while the node keeps its current epoch, term and role.
     pub(super) fn precondition(&self, node: NodeId) -> Option<Precondition> {
         let report = self.live(node)?.sighting.report()?;
         Some(Precondition { epoch: report.epoch, term: report.term?, role: report.role? })
     }
 
-    /// The node that calls itself leader in the newest term.
+    /// Returns the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let leads = |node: &Node| {
             let report = node.sighting.report().filter(|report| report.role == Some(Role::Leader))?;
@@ -173,8 +176,8 @@ impl Nodes {
         self.open.iter().filter(|node| node.is_live()).filter_map(leads).max().map(|(_, node)| node)
     }
 
-    /// The newest configuration that nodes report. Before the first report all nodes count as voters; if reports come without
-    /// one, it stays unknown.
+    /// Returns the newest reported configuration. Before the first report, all nodes count as
+    /// voters. If the reports contain no configuration, it is unknown.
     pub(super) fn configuration(&self, all: &[NodeView]) -> Configuration {
         let is_untold = |node: &Node| node.sighting.report().is_some_and(|report| report.configuration.is_none());
         self.configuration.clone().unwrap_or_else(|| {
@@ -196,20 +199,22 @@ impl Nodes {
         }
     }
 
-    /// Updates the membership, connects to new members, and closes connections that are no longer needed.
+    /// Updates the membership, connects to new members, and closes connections that are no longer
+    /// needed.
     pub(super) fn look(&mut self, at: Instant) {
         self.read_sightings();
         self.refuse_foreign(at);
         let live = self.open.iter().filter(|node| node.is_live()).filter_map(Node::configuration);
         let known = live.filter(|known| !known.voters().is_empty());
-        // That of a leader counts; who was cut off may have a later one that will be undone.
+        // Prefer the leader's configuration. A partitioned node may have a later one that will be
+        // rolled back.
         let of_leader = self.leader().and_then(|leader| self.live(leader)?.configuration());
         if let Some(newest) = of_leader.or_else(|| known.max_by_key(|known| known.index())) {
             self.configuration = Some(newest.clone());
         }
-        // Who was greeted long ago, or lags, may still name nodes that were removed since.
+        // Old handshakes and lagging nodes may still list members that have been removed.
         let now = self.configuration.clone().unwrap_or_else(Configuration::unknown);
-        // A polled server that has never joined is not a member either.
+        // An external engine's server that has never joined the cluster is not a member.
         let is_polled = self.open.iter().any(|node| node.polled().is_some());
         let is_outside = |id| now.has_removed(id) || (is_polled && !now.voters().is_empty() && !now.is_member(id));
         let mut wanted = BTreeSet::new();
@@ -254,8 +259,8 @@ impl Nodes {
         self.choose_reporter();
     }
 
-    /// All nodes apply the same commands: the leader, which is the first, tells of them; while there is none, who told
-    /// before, or any.
+    /// Chooses the one node that reports applied commands. The leader is preferred because it
+    /// applies them first, followed by the previous choice and then any node.
     fn choose_reporter(&mut self) {
         let FollowDetail::Events { every_ms } = self.detail else { return };
         let any = || self.open.iter().filter(|node| node.is_live()).find_map(Node::id);
@@ -268,7 +273,7 @@ impl Nodes {
         }
     }
 
-    /// Nodes whose events are followed send their states so often from now on.
+    /// Sets the interval at which nodes report their state, if the session subscribes to events.
     pub(super) fn report_every(&mut self, every: Duration) {
         let wanted_ms = every.as_millis() as u32;
         if let FollowDetail::Events { every_ms } = &mut self.detail
@@ -278,7 +283,8 @@ impl Nodes {
         }
     }
 
-    /// Closes the connections to nodes of other clusters, and tries those addresses again from time to time.
+    /// Closes the connections to nodes of other clusters, and tries those addresses again from time
+    /// to time.
     fn refuse_foreign(&mut self, now: Instant) {
         if self.cluster.is_none() {
             self.cluster = other_clusters::most_common(&self.open);
@@ -298,7 +304,7 @@ impl Nodes {
         }
     }
 
-    /// Of several live ways to one node the first stays; where one is live, dead ones to it go.
+    /// Closes duplicate connections to each node, keeping the first live one.
     fn drop_doubles(&mut self) {
         let mut served = BTreeSet::new();
         let live: BTreeSet<_> = self.open.iter().filter(|node| node.is_direct()).filter_map(Node::id).collect();
@@ -308,21 +314,22 @@ impl Nodes {
         });
     }
 
-    /// Those of `addresses` that belong to another cluster.
+    /// Returns the subset of `addresses` that belong to another cluster.
     pub(super) fn foreign_among(&self, addresses: &[String]) -> Vec<String> {
         addresses.iter().filter(|address| self.foreign.contains_key(*address)).cloned().collect()
     }
 
-    /// Whether the first attempt to connect to one of `addresses` is still under way.
+    /// Returns whether the first attempt to connect to any of `addresses` is still in progress.
     pub(super) fn is_connecting(&self, addresses: &[String]) -> bool {
         let is_connecting = |node: &Node| node.sighting.connection == ConnectionState::Connecting;
         self.open.iter().any(|node| addresses.contains(&node.address) && is_connecting(node))
     }
 
-    /// What the console itself finds wrong.
+    /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
         let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
-            // The ids of another engine's members are unique across clusters; ours are not.
+            // Member IDs are unique across clusters only in external engines, which label their
+            // members.
             let is_it = |member: &&Member| {
                 member.control_address.as_ref() == Some(address)
                     || member.id == alarm.node && self.labels.contains_key(&member.id)
@@ -338,7 +345,7 @@ impl Nodes {
         self.foreign.iter().map(attribute).chain(endpoints::alarms(&self.open, &self.listed, leader, engine)).collect()
     }
 
-    /// What happened since it was asked last, in the order of the session's clock; and how much was missed.
+    /// Returns the nodes' new events in time order, and the number of events that were missed.
     pub(super) fn take_events(&mut self, now_us: u64) -> (Vec<ClusterEvent>, u64) {
         let (mut events, mut missed) = (Vec::new(), 0_u64);
         let direct: Vec<_> = self.open.iter().filter(|node| node.is_direct()).map(Node::id).collect();
@@ -347,8 +354,9 @@ impl Nodes {
                 node.handle.take_events();
                 continue;
             }
-            // Each node counts from its own start; the state that was fastest on its way tells best how far its clock is
-            // from this one. Clocks that run apart are followed slowly.
+            // Estimate the offset of the node's clock, which counts from the node's start. The
+            // smallest sample contains the least network delay. Larger samples are blended in
+            // slowly to follow drift.
             if let Some(state) = &node.sighting.state {
                 let sample = now_us.cast_signed().saturating_sub(state.now_us.cast_signed());
                 let epoch = state.report.as_ref().map(|report| report.epoch);
@@ -386,12 +394,13 @@ impl Nodes {
         (events, missed)
     }
 
-    /// Whether anything was heard since this was asked last.
+    /// Returns whether any node has reported or changed its connection state since the previous
+    /// call.
     pub(super) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.has_changed)
     }
 
-    /// Newest states of the nodes that are there.
+    /// Returns the latest states of the connected nodes.
     pub(super) fn states(&self) -> Vec<Arc<MemberState>> {
         let is_preferred =
             |node: &Node| node.id().and_then(|id| self.live(id)).is_some_and(|best| best.address == node.address);
@@ -399,18 +408,20 @@ impl Nodes {
         live.filter_map(|node| node.sighting.state.clone()).collect()
     }
 
-    /// Bytes read and written over all connections; `None` where all nodes are in this process.
+    /// Returns the bytes transferred over all connections, or `None` if all nodes are in this
+    /// process.
     pub(super) fn bytes(&self) -> Option<u64> {
         let remote = self.open.iter().map(|node| &node.sighting).filter(|sighting| sighting.is_remote);
         remote.map(|sighting| sighting.bytes).reduce(u64::saturating_add)
     }
 
-    /// The start of a node that greeted last, if it is there now.
+    /// Returns the epoch from a connected node's latest handshake.
     pub(super) fn greeted(&self, node: NodeId) -> Option<Epoch> {
         self.live(node)?.sighting.identity.as_ref().map(|identity| identity.epoch)
     }
 
-    /// A node has confirmed that it crashes: when it is not there any more, that is why.
+    /// Records that a node acknowledged a crash request, so that its disconnection is shown as a
+    /// crash.
     pub(super) fn confirm_crash(&mut self, node: NodeId, now: Instant) {
         let epoch = self.get(node).and_then(|node| node.sighting.identity.as_ref()).map(|identity| identity.epoch);
         if let Some(epoch) = epoch {
@@ -419,13 +430,14 @@ impl Nodes {
         }
     }
 
-    /// Whether a node that confirmed a crash is gone, or there again since another start.
+    /// Returns whether a node that acknowledged a crash request has since disconnected or
+    /// restarted.
     pub(super) fn has_crashed(&self, node: NodeId) -> bool {
         let Some((epoch, _)) = self.crashed.get(&node) else { return false };
         self.greeted(node) != Some(*epoch)
     }
 
-    /// All members as they are known at `now`.
+    /// Returns a view of each member.
     pub(super) fn views(&mut self, now: Instant) -> Vec<NodeView> {
         let ids = self.ids();
         let labeled = |id| NodeView { label: self.labels.get(&id).cloned(), ..self.view_of(id, now) };
@@ -449,7 +461,7 @@ impl Nodes {
         let state = sighting.state.as_deref();
         let is_present = sighting.report().is_some_and(|report| Some(report.epoch) == epoch);
         let run_state = state.map_or(RunState::Starting, |state| state.run_state.clone());
-        // Whatever it reports, it is who it greeted as.
+        // Use the node ID from the handshake, even if the report contains a different one.
         let mut view = NodeView::reported(id, run_state, sighting.report().cloned().unwrap_or_default());
         view.own = state.and_then(|state| state.own.clone()).map(Box::new);
         let failure = sighting.connection.failure();
@@ -457,7 +469,7 @@ impl Nodes {
             ConnectionState::Live if is_present => view.run_state,
             ConnectionState::Live | ConnectionState::Connecting => RunState::Starting,
             ConnectionState::Lost { why, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
-                // Its last words.
+                // The node reported why it halted before it disconnected.
                 (RunState::Halted { .. }, _) if is_present => view.run_state,
                 (_, Some((of, at_us))) if Some(*of) == epoch => RunState::Crashed { at_us: *at_us },
                 _ => RunState::Unreachable { since_us: self.since_us(since), why },
@@ -482,7 +494,7 @@ impl Nodes {
         view
     }
 
-    /// A member that has never been reached.
+    /// Returns the view of a member that has never been reached.
     fn unreached(&mut self, id: NodeId, now: Instant) -> NodeView {
         let address = self.members.get(&id).and_then(|member| member.control_address.clone());
         let tried = address.as_ref().and_then(|address| self.open.iter().find(|node| node.address == *address));
@@ -527,17 +539,17 @@ impl Nodes {
         NodeView { reach: Some(reach), ..NodeView::new(id, run_state, None) }
     }
 
-    /// Whether what a node reported last was reported after `moment`.
+    /// Returns whether a node's latest report was made after `moment`.
     pub(super) fn is_current(&self, node: NodeId, moment: Instant) -> bool {
         self.live(node).and_then(|node| node.sighting.current_at).is_some_and(|at| at > moment)
     }
 }
 
 impl super::Hub {
-    /// What the session costs; `None` where nothing goes over a wire.
+    /// Returns the session's network throughput, or `None` if all nodes are in this process.
     pub(super) fn bytes_per_second(&mut self) -> Option<u64> {
         let bytes = self.nodes.bytes()?;
-        // Connections that were closed take their counts with them.
+        // The total can decrease, because closed connections no longer count.
         self.traffic.add(bytes.saturating_sub(self.traffic_before));
         self.traffic_before = bytes;
         let real_us = self.real_us();

@@ -1,9 +1,7 @@
-//! Carrying out what an operator asks, by the launcher and by asking nodes.
+//! Dispatches the user's operations to the launcher and the nodes.
 //!
-//! Kept true: what changes the cluster is refused until the session is armed for it; an operation is answered when what
-//! it asked for holds, not when it was begun.
-//! Not here: faults on links and disks (`inject.rs`), the words for operations (`model/grammar/`), who may do what
-//! (`model/policy.rs`).
+//! Operations that change the cluster are refused until the user unlocks them with `arm`. An
+//! operation is answered when it has taken effect, and not when it starts.
 
 use crate::insight;
 use crate::node::ClientOutcome;
@@ -34,20 +32,21 @@ use crate::session::member::{Answered, NodeRequest};
 use crate::util::text::Untrusted;
 use crate::util::units;
 
-/// How much longer than the first the other nodes may take to hear that a session is armed.
+/// How long to wait for the remaining nodes after one has accepted an `Arm` request.
 const OTHERS_WITHIN: Duration = Duration::from_millis(250);
 
-/// How long a leader may take to hand over; its own deadline is cluster time, which may be slow.
+/// The timeout for a leadership transfer. It is long because the leader measures its own deadline
+/// in cluster time, which may be slowed down.
 const TRANSFER_WITHIN: Duration = Duration::from_mins(1);
 
-/// How long a node may take to open its store, or to end.
+/// The timeout for a node to start or to exit.
 const STARTS_WITHIN: Duration = Duration::from_mins(1);
 
-/// How far an operation has come when it was begun.
+/// The state of an operation immediately after it was started.
 pub(super) enum Progress {
-    /// It holds; a sentence.
+    /// The operation is complete, with this message for the user.
     Done(String),
-    /// It is answered when it does.
+    /// The operation is still running, and will be answered later.
     Later,
 }
 
@@ -55,10 +54,10 @@ pub(super) type Begun = Result<Progress, Refused>;
 
 pub(super) type Answers = Vec<(NodeId, Answered)>;
 
-/// A request to one node, and the state of the node on which it was decided.
+/// A request, with its target node and an optional precondition on that node's state.
 pub(super) type Ask = (NodeId, NodeRequest, Option<Precondition>);
 
-/// A crash, restart or transfer that is not done yet.
+/// A crash, restart or leadership transfer that has not completed yet.
 pub(super) struct Pending {
     id: OperationId,
     nodes: Vec<NodeId>,
@@ -67,19 +66,21 @@ pub(super) struct Pending {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wanted {
-    /// The launcher ends them, and has until then.
+    /// The launcher is killing the nodes, which must exit by this deadline.
     Down(Instant),
-    /// They have said that they end, and are given until then.
+    /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
     Gone(Instant),
-    /// The launcher starts them, and has until then.
+    /// The launcher is starting the nodes, which must be running by this deadline.
     Up(Instant),
-    /// They have handed leadership over. Until then it may not be known here who leads.
+    /// The leader has confirmed the transfer. The new leader's report is awaited until this
+    /// deadline.
     Succeeded(Instant),
-    /// They have not confirmed that they handed leadership over. Until then a successor may still appear.
+    /// The leader has not confirmed the transfer, but a new leader may still appear by this
+    /// deadline.
     PerhapsSucceeded(Instant),
 }
 
-/// Which nodes did not do what they were asked, and why.
+/// Returns the nodes whose requests failed, with their errors.
 pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
     let refusal = |(node, answer): &(NodeId, Answered)| {
         let refused = match answer {
@@ -98,7 +99,7 @@ pub(super) fn refusals(answers: &Answers) -> Vec<(NodeId, Refused)> {
     answers.iter().filter_map(refusal).collect()
 }
 
-/// Who says what in one sentence, each thing once.
+/// Formats `(source, message)` pairs as one line, grouping the sources that have the same message.
 pub(super) fn each_once(said: impl IntoIterator<Item = (String, String)>) -> String {
     let mut reasons: Vec<(String, String)> = Vec::new();
     for (who, why) in said {
@@ -110,7 +111,8 @@ pub(super) fn each_once(said: impl IntoIterator<Item = (String, String)>) -> Str
     reasons.iter().map(|(who, why)| format!("{who}: {why}")).collect::<Vec<_>>().join("; ")
 }
 
-/// All of them in one sentence, with the code of the first. If any node may have acted, the outcome is unknown.
+/// Combines the nodes' errors into one, using the first error's code. If any request may have taken
+/// effect, the combined outcome is unknown.
 pub(super) fn together(refusals: &[(NodeId, Refused)]) -> Refused {
     let decisive = refusals.iter().find(|(_, refused)| refused.may_take_effect()).or_else(|| refusals.first());
     let code = decisive.map_or(RefusalCode::Unreachable, |(_, refused)| refused.code);
@@ -135,7 +137,7 @@ impl Hub {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
         }
         let allowed = self.allowed(&operation);
-        // Forecasts are scored by the nodes' events, which another engine does not report.
+        // Scoring a forecast requires node events, which external engines do not report.
         if allowed.is_ok() && !is_client && !self.published.borrow().is_polled() {
             let expected = self.score.begins(id, &self.published.borrow(), &operation);
             if let Some(past) = expected {
@@ -153,7 +155,7 @@ impl Hub {
         }
     }
 
-    /// Tells what is expected of an operation, or whether that came true.
+    /// Emits an event with the forecast for an operation, or with whether the forecast was right.
     pub(super) fn tell_forecast(&mut self, past: &PastForecast) {
         let was_right = match past.judged {
             Some(Judgement::Right { .. }) => Some(true),
@@ -227,17 +229,17 @@ impl Hub {
             Operation::Arm { access, duration_us, reason } => return self.arm(id, access, duration_us, reason),
             Operation::Disarm => return Ok(self.disarm(id)),
             Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),
-            // Carried out by whoever holds the simulation.
+            // In a simulation, these operations are handled before they reach the hub.
             Operation::Simulation(_) => {
                 return Err(Refused::new(RefusalCode::Unsupported, "this operation requires a simulated cluster"));
             }
-            // Carried out by the hub's loop.
+            // The main loop handles `Quit`.
             Operation::Quit => {}
         }
         Ok(Progress::Later)
     }
 
-    /// Asks nodes, all at the same time. Those that are not there fail at once.
+    /// Sends requests to nodes concurrently. Requests to disconnected nodes fail immediately.
     pub(super) fn ask_nodes(&self, asks: Vec<Ask>, within: Duration) -> impl Future<Output = Answers> + Send + use<> {
         let asked = asks.into_iter().map(|(node, request, if_unchanged)| {
             let answer = self.nodes.live(node).map(|live| live.handle.ask(request, if_unchanged, within));
@@ -254,8 +256,8 @@ impl Hub {
         join_all(asked.collect::<Vec<_>>())
     }
 
-    /// Asks nodes for what any of them can say for all: once one has done it, the others are given a moment more. Who is
-    /// slower is told again when it is there (`keep_armed`).
+    /// Sends requests to nodes concurrently, and waits only briefly for the rest once one succeeds.
+    /// `keep_armed` later resends the request to slower nodes.
     fn ask_first_nodes(&self, asks: Vec<Ask>) -> impl Future<Output = Answers> + Send + use<> {
         let ids: Vec<_> = asks.iter().map(|(node, ..)| *node).collect();
         let mut asked: FuturesUnordered<_> =
@@ -292,7 +294,8 @@ impl Hub {
         }
     }
 
-    /// Asks, and answers with `done`, and with which nodes did not do it; refused where none did.
+    /// Sends requests to nodes, and answers the operation with `done` and a list of any failures.
+    /// The operation is refused if all requests fail.
     pub(super) fn ask_and_answer(&self, id: OperationId, asks: Vec<Ask>, done: String) {
         let asked = self.ask_nodes(asks, ANSWER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {
@@ -307,17 +310,17 @@ impl Hub {
         });
     }
 
-    /// Answers when this is ready.
+    /// Answers the operation when the future resolves.
     fn answer_later(&self, id: OperationId, answer: impl Future<Output = Answer> + Send + 'static) {
         let observations = self.observations.clone();
         tokio::spawn(async move {
             let answer = answer.await;
-            // A session that has gone away needs no answer.
+            // Sending fails only if the session has been dropped.
             let _ = observations.send(crate::model::Observation::Answered { id, answer }).await;
         });
     }
 
-    /// Does something in the hub when something else is ready.
+    /// Awaits `ready` in the background, and then runs `then` on the hub's task.
     pub(super) fn later<T: Send + 'static>(
         &self,
         ready: impl Future<Output = T> + Send + 'static,
@@ -326,7 +329,7 @@ impl Hub {
         let continuations = self.continuations.clone();
         tokio::spawn(async move {
             let ready = ready.await;
-            // A hub that has ended has nothing to do any more.
+            // Sending fails only if the hub has shut down.
             let _ = continuations.send(Box::new(move |hub| then(hub, ready)));
         });
     }
@@ -337,8 +340,8 @@ impl Hub {
         Members::new(ids, self.nodes.leader(), self.published.borrow().members.clone())
     }
 
-    /// The nodes that were chosen, as they were then. `all` means them whatever they are, and nobody else changes a cluster
-    /// of the console's own.
+    /// Returns preconditions on the current state of the target nodes. None are needed for the
+    /// target `all`, or in a cluster that only this console changes.
     pub(super) fn preconditions(&self, target: Target, nodes: &[NodeId]) -> BTreeMap<NodeId, Precondition> {
         let nodes = if target == Target::All || self.capabilities.is_own { &[] } else { nodes };
         nodes.iter().filter_map(|node| Some((*node, self.nodes.precondition(*node)?))).collect()
@@ -366,7 +369,7 @@ impl Hub {
         let asks = asked.iter().map(|node| (*node, NodeRequest::Crash, preconditions.get(node).copied()));
         let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
         self.later(asked, move |hub, answers| {
-            // A node that crashes may have no time to say so.
+            // A node may crash before it can send its reply.
             let crashed = |answer: &Answered| match answer {
                 Ok(reply) => matches!(reply, NodeReply::Done(_)),
                 Err(error) => error.maybe_acted,
@@ -403,7 +406,8 @@ impl Hub {
                 }
             };
         }
-        // A crash that still waits for their end would see them run again, and time out.
+        // Answer pending crashes of these nodes now. Otherwise, they would see the nodes running
+        // again and time out.
         let is_overtaken = |pending: &mut Pending| {
             matches!(pending.wanted, Wanted::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
         };
@@ -420,7 +424,7 @@ impl Hub {
         Ok(Progress::Later)
     }
 
-    /// Answers crashes of nodes that have ended and restarts of nodes that run.
+    /// Answers the crashes, restarts and leadership transfers that have completed or timed out.
     pub(super) fn settle_pending(&mut self) {
         if self.pending.is_empty() {
             return;
@@ -443,7 +447,7 @@ impl Hub {
                     let why = format!("{names} confirmed the crash but is still responding");
                     Refused::new(RefusalCode::AlreadyRunning, why).into()
                 }
-                // Nothing is heard of it, and its process has ended.
+                // The processes have exited, although the view does not show it.
                 Wanted::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
                     Answer::Done(format!("{names} crashed"))
                 }
@@ -503,12 +507,13 @@ impl Hub {
         if pause {
             return Ok(Progress::Done(format!("{names} is paused")));
         }
-        // Its leases may have ended while it stood still.
+        // The nodes' fault leases may have expired during the pause.
         self.own.put_again(|node| nodes.contains(&node));
         Ok(Progress::Done(format!("{names} resumes")))
     }
 
-    /// The leader answers when another node leads, or when its own deadline is over.
+    /// Starts a leadership transfer. The leader replies when another node has taken over, or when
+    /// its deadline expires.
     fn transfer(&mut self, id: OperationId, to: Option<NodeId>) -> Begun {
         self.members().known(to)?;
         let asks: Vec<Ask> = self
@@ -556,7 +561,7 @@ impl Hub {
                 });
             }
         };
-        // A load that takes the place of another ends it.
+        // A new load generator replaces the running one.
         self.end_load();
         let load = Load::start(self.clients.clone(), self.commands(), per_second, duration_us, finished);
         self.load = Some((duration_us.map(|_| id), load));
@@ -566,7 +571,7 @@ impl Hub {
         }
     }
 
-    /// Ends the load, if there is one, before its time.
+    /// Stops the load generator early. Returns whether there was one.
     pub(super) fn end_load(&mut self) -> bool {
         let Some((waiting, load)) = self.load.take() else { return false };
         if let Some(id) = waiting.filter(|_| load.view(0).is_some()) {
@@ -590,7 +595,8 @@ impl Hub {
         self.later(asked, move |hub, answers: Answers| {
             let refused = refusals(&answers);
             if refused.len() == answers.len() {
-                // This session is not armed, whatever a silent node has done.
+                // Report a definite failure. The session stays read-only even if an unresponsive
+                // node accepted the request.
                 let refused = together(&refused);
                 let code = if refused.may_take_effect() { RefusalCode::Unreachable } else { refused.code };
                 return hub.answer(id, Refused { code, ..refused }.into());

@@ -1,4 +1,4 @@
-//! Chooses the session's cluster when its addresses disagree, and recognizes the nodes of other clusters.
+//! Chooses one cluster if the endpoints belong to several, and detects the nodes of the others.
 
 use super::nodes::Node;
 use crate::model::{Alarm, AlarmKind};
@@ -12,20 +12,22 @@ fn cluster_of(node: &Node) -> Option<&Cluster> {
     node.sighting.identity.as_ref()?.cluster.as_ref()
 }
 
-/// How many of these nodes are in the same cluster as `node`, and how many members it lists.
+/// Returns the number of connected nodes in the same cluster as `node`, and the number of members
+/// that `node` lists.
 pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
     let id = |node| cluster_of(node).map(|(id, _)| id);
     (all.iter().filter(|other| other.is_live() && id(other) == id(node)).count(), node.members().count())
 }
 
-/// The cluster of the most nodes. A tie goes to the larger cluster, and then to the first address.
+/// Returns the cluster that the most nodes belong to. A tie goes to the larger cluster, and then to
+/// the first address.
 pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
     let known = all.iter().rev().filter(|node| cluster_of(node).is_some());
     known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
 }
 
-/// Whether a polled member leads alone, while a majority that still lists it follows another leader. A member that was forced
-/// into a new cluster may keep the old cluster's id.
+/// Returns whether a member leads a separate cluster while a majority of its old cluster follows
+/// another leader. A member that was forced into a new cluster may keep the old cluster ID.
 fn has_split_off(node: &Node, all: &[Node]) -> bool {
     let leads = |node: &Node| {
         let report = node
@@ -45,10 +47,11 @@ fn has_split_off(node: &Node, all: &[Node]) -> bool {
     })
 }
 
-/// Whether a polled member shares no voter with the configuration that most endpoints report. Some engines have no cluster id.
+/// Returns whether a member's configuration shares no voter with the most commonly reported one.
+/// This detects other clusters in engines that have no cluster ID.
 fn is_outsider(node: &Node, all: &[Node]) -> bool {
     fn voters(node: &Node) -> Option<&[NodeId]> {
-        // Without a leader, the member list may be only an assumption.
+        // Without a leader, the reported member list may be a guess.
         let has_leader = node.sighting.report()?.leader.is_some() && node.sighting.report()?.term.is_some();
         (node.is_live() && node.polled().is_some() && has_leader).then_some(node.configuration()?.voters())
     }
@@ -58,10 +61,11 @@ fn is_outsider(node: &Node, all: &[Node]) -> bool {
     usual.is_some_and(|usual| own.iter().all(|voter| !usual.contains(voter)))
 }
 
-/// The alarm for a cluster that is too small for the `given` addresses, as a member that was restored alone is while the real
-/// members are down.
+/// Returns an alarm if the cluster has far fewer members than the user gave addresses. This happens
+/// when one member was restored as a new cluster and the others are down.
 ///
-/// This applies only to polled engines that report one database. Elsewhere, small groups and recovered clusters of one node are normal.
+/// The check applies only to external engines that report a single database. In other engines,
+/// small groups and recovered single-node clusters are normal.
 pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
     let live = || all.iter().filter(|node| node.is_live());
     let leader = live().find(|node| node.sighting.report().is_some_and(|report| report.role == Some(Role::Leader)))?;
@@ -81,7 +85,7 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
     Some(Alarm::of_kind(leader.id()?, AlarmKind::OtherCluster { is_member: false }, text))
 }
 
-/// The alarm for a node that does not belong to this cluster.
+/// Returns an alarm if the node belongs to a different cluster.
 pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
     let (id, address, (its_cluster, other)) = (node.id()?, &node.address, cluster_of(node)?);
     let text = if its_cluster == cluster && is_outsider(node, all) {

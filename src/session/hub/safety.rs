@@ -1,8 +1,7 @@
-//! The board of a session: what nodes report goes to the judge, and what is missing is said.
+//! Feeds node reports and client results to the live safety checker, and publishes its verdicts.
 //!
-//! Kept true: nodes in this process, child processes and nodes elsewhere are judged by the same reports, which they send
-//! anyway; a node that is known not to run does nothing that could be missed.
-//! Not here: the rules (`check/live.rs`), what clients were told (`clients.rs`).
+//! The checker uses the regular reports, so it works in the same way for in-process, child and
+//! remote nodes. A missing report reduces the coverage, unless the node is known not to be running.
 
 use std::sync::{Arc, Mutex};
 
@@ -18,10 +17,10 @@ use crate::raft::{Index, LogPosition, NodeId};
 use crate::util::sync::lock;
 use crate::util::units::seconds;
 
-/// The judge of a session, shared with its clients.
+/// The session's safety checker, shared with its clients.
 pub(super) type SharedJudge = Arc<Mutex<LiveChecker>>;
 
-/// Hands over what nodes reported last. One that has ended is judged by its last words too.
+/// Passes each node's latest report to the checker, including the final reports of stopped nodes.
 pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     let mut judge = lock(judge);
     judge.set_now(now_us);
@@ -59,19 +58,19 @@ pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
     }
 }
 
-/// Hands over what happened.
+/// Passes a node's event to the checker.
 pub(super) fn happened(judge: &SharedJudge, event: &ClusterEvent) {
     if let ClusterEventKind::Node { node, event } = &event.what {
         lock(judge).event(*node, event);
     }
 }
 
-/// Hands over what a client was told in the end.
+/// Passes the result of a client operation to the checker.
 pub(super) fn ended(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
     let (end, node) = match answer {
         Answer::Client { outcome, node, .. } => {
             let end = match outcome {
-                // Another engine does not report the index, which these rules compare.
+                // The checker compares log indices, which external engines report as zero.
                 ClientOutcome::Applied { position: LogPosition { index: Index::ZERO, .. }, .. }
                 | ClientOutcome::Value { index: Index::ZERO, .. }
                 | ClientOutcome::NotLeader { .. }
@@ -91,7 +90,7 @@ pub(super) fn ended(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
     lock(judge).ended(invoked, &end, node);
 }
 
-/// The board for this view of the cluster.
+/// Returns the verdicts of the safety rules, noting any nodes whose reports are missing.
 fn board(judge: &SharedJudge, view: &ClusterView) -> SafetyView {
     let unheard: Vec<_> = view.nodes.iter().filter_map(|node| Some((node.id, unheard_us(view, node)?))).collect();
     let missing = match unheard.as_slice() {
@@ -109,7 +108,8 @@ fn board(judge: &SharedJudge, view: &ClusterView) -> SafetyView {
     lock(judge).view(ReportCoverage { missing, covered: members - unheard.len(), members })
 }
 
-/// For how long a node may have done something of which this console does not know, in microseconds of real time.
+/// Returns how many microseconds a possibly running node has gone without reporting, or `None` if
+/// no report is overdue.
 fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let reach = node.reach.as_ref()?;
     if view.stopped
@@ -124,7 +124,7 @@ fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
 }
 
 impl Hub {
-    /// Puts the board into a view. A broken rule is an alarm too, and an event of the node that showed it.
+    /// Adds the safety verdicts to a view. Each violation also raises an alarm and emits an event.
     pub(super) fn add_board(&mut self, view: &mut ClusterView) {
         view.safety = board(&self.judge, view);
         for line in view.safety.violations() {
@@ -136,7 +136,7 @@ impl Hub {
                 self.tell(ClusterEventKind::Note { node, note });
             }
             let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
-            // It is known by its rule, and never ends.
+            // A violation is never cleared, so its alarm bypasses the alarm log.
             view.alarms.push(Alarm {
                 since_us: *at_us,
                 ..Alarm::of_kind(node, AlarmKind::Violation { evidence: evidence.clone() }, text)

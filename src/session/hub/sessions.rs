@@ -1,11 +1,11 @@
-//! The session of a hub's clients: it numbers commands, so that one that is sent again acts once (thesis 6.3).
+//! Assigns sequence numbers to commands, so that a retried command is applied once (thesis §6.3).
 //!
-//! All clients of a hub share a session, which the first command opens. It is left for a new one when it was idle for so
-//! long that it may have expired, or when too many later commands were answered while an earlier one waits. Commands that
-//! may have acted keep their number, and are never sent in another session.
+//! All clients of a hub share one client session, which the first command opens. A new session is
+//! opened if the current one may have expired, or if an unanswered command falls too far behind
+//! later ones.
 //!
-//! Kept true: a number is given to one command; a session is left before a command is sent, never after.
-//! Not here: sending and asking again (`clients.rs`), what nodes do with a number (`machine/sessions.rs`).
+//! Each number belongs to one command. A command that may have been applied keeps its number, and
+//! is never resent in another session.
 
 use std::sync::{Arc, Mutex};
 
@@ -17,25 +17,26 @@ use crate::session::member::NodeRequest;
 use crate::util::queue_map::QueueMap;
 use crate::util::sync::lock;
 
-/// A session that was not used for so long, in microseconds of cluster time, is left: half of what nodes keep it for, since
-/// its commands may take a while, and no two clocks are equal.
+/// A client session is replaced after being idle for this many microseconds of cluster time. This
+/// is half of the nodes' expiry time, to allow for slow commands and clock drift.
 const IDLE_US: u64 = SessionLimits::DEFAULT.idle.as_micros() as u64 / 2;
 
-/// How long clients do without sessions where a member does not know them, in microseconds of cluster time.
+/// How long client sessions stay disabled after the cluster reports that it does not support them,
+/// in microseconds of cluster time.
 const WITHOUT_US: u64 = 10_000_000;
 
-/// The present session, if there is one.
+/// Holds the current client session, if one is open.
 #[derive(Default)]
 pub(super) struct ClientSessions {
     present: Mutex<Present>,
-    /// Held by the one who opens a session; the others wait for it.
+    /// Locked while a client session is being opened, so that only one is opened at a time.
     pub(super) opening: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
 struct Present {
     session: Option<Arc<ClientSession>>,
-    /// Until then no session is asked for.
+    /// No attempt is made to open a client session before this time.
     without_until_us: u64,
 }
 
@@ -51,24 +52,25 @@ struct Numbers {
     used_us: u64,
 }
 
-/// How a command can be sent now.
+/// The result of requesting a sequence number for a command.
 pub(super) enum Place {
-    /// Under a number of the session.
+    /// The command has a sequence number in the current session.
     Numbered(Numbered),
-    /// Without a session, because a member knows none.
+    /// The command must be sent without a session, because some member does not support sessions.
     Without,
     /// A session must be opened first.
     NotOpen,
 }
 
-/// The number of a command. Nodes keep its reply until this is dropped, and later commands tell them so.
+/// A command's sequence number. The nodes cache the command's reply until this value is dropped and
+/// a later command reports that.
 pub(super) struct Numbered {
     session: Arc<ClientSession>,
     stamp: Stamp,
 }
 
 impl ClientSessions {
-    /// A number for a command that is about to be sent.
+    /// Assigns a sequence number to a command that is about to be sent.
     pub(super) fn place(&self, now_us: u64) -> Place {
         let present = lock(&self.present);
         let Some(session) = &present.session else {
@@ -88,30 +90,30 @@ impl ClientSessions {
         Place::Numbered(Numbered { session: Arc::clone(session), stamp })
     }
 
-    /// A session was opened by the entry `id`; new commands belong to it.
+    /// Switches to the client session that was opened by the log entry at index `id`.
     pub(super) fn opened(&self, id: Index, now_us: u64) {
         let numbers = Mutex::new(Numbers { used_us: now_us, ..Numbers::default() });
         lock(&self.present).session = Some(Arc::new(ClientSession { id, numbers }));
     }
 
-    /// The cluster has no sessions for now.
+    /// Disables client sessions temporarily.
     pub(super) fn unsupported(&self, now_us: u64) {
         lock(&self.present).without_until_us = now_us + WITHOUT_US;
     }
 
-    /// The cluster has sessions again.
+    /// Re-enables client sessions.
     pub(super) fn supported(&self) {
         lock(&self.present).without_until_us = 0;
     }
 
-    /// The session of this command has expired: later ones need another.
+    /// Discards the expired session of a command, so that later commands open a new one.
     pub(super) fn expired(&self, numbered: &Numbered) {
         lock(&self.present).session.take_if(|session| Arc::ptr_eq(session, &numbered.session));
     }
 }
 
 impl Numbered {
-    /// What is sent, each time.
+    /// Returns the request to send on every attempt of the command.
     pub(super) fn request(&self, command: Bytes) -> NodeRequest {
         NodeRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
     }

@@ -1,9 +1,7 @@
-//! `step` on real nodes: the clock runs until something happens, and stops again.
+//! Implements `step` for real nodes: the clock runs until the next event, and then stops.
 //!
-//! Nodes go on until the hub has heard of it: about 10 ms of real time, which is 2 ms at the pace of a demo.
-//!
-//! Kept true: each step gets one answer, and the clock stands still after it.
-//! Not here: exact steps of a simulated cluster (`engine/native/simulated/exact/`).
+//! The nodes keep running until the hub notices the event. That takes about 10 ms of real time, or
+//! 2 ms of cluster time at the demo's pace.
 
 use std::sync::Arc;
 
@@ -12,10 +10,11 @@ use crate::model::{Answer, ClusterEvent, OperationId, narrate};
 use crate::session::member::MemberState;
 use crate::util::units::duration;
 
-/// A step in which nothing happens ends after so much cluster time, in microseconds: longer than a usual election timeout.
+/// The maximum length of a step, in microseconds of cluster time. It exceeds a typical election
+/// timeout.
 const STEP_US_MAX: u64 = 400_000;
 
-/// A step that is under way.
+/// A `step` operation in progress.
 pub(super) struct Step {
     id: OperationId,
     began_us: u64,
@@ -27,12 +26,12 @@ impl Hub {
         self.stop_clock(false);
     }
 
-    /// Whether a step waits, and one of these events is worth a sentence.
+    /// Returns whether a step is in progress and any of the events would be shown to the user.
     pub(super) fn ends_step(&self, events: &[ClusterEvent]) -> bool {
         !self.steps.is_empty() && events.iter().any(|event| narrate::sentence(event).is_some())
     }
 
-    /// Ends all steps if something has happened, a message was sent, or their time is up.
+    /// Completes all steps if an event occurred, a message was sent, or the time limit was reached.
     pub(super) fn settle_steps(&mut self, has_happened: bool) {
         let Some(first) = self.steps.first() else { return };
         let (now_us, is_stopped) = self.clock.cluster_now();
@@ -50,7 +49,7 @@ impl Hub {
         }
     }
 
-    /// Stops the cluster's clock, or lets it run.
+    /// Stops or resumes the cluster clock.
     pub(super) fn stop_clock(&mut self, stopped: bool) {
         self.launcher.set_stopped(stopped);
         if !stopped {

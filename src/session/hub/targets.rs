@@ -1,24 +1,21 @@
-//! Which nodes an operation means: nodes, links and groups, held against the members that there are.
-//!
-//! Kept true: what comes out names members only; an error says who they are or what to try.
-//! Not here: what is done to them (`operations.rs`).
+//! Resolves the nodes, links and groups named in an operation, and checks that they are members.
 
 use std::collections::BTreeSet;
 
 use crate::model::{Links, NO_LEADER, RefusalCode, Refused, Target};
 use crate::raft::{Configuration, NodeId, format_node_ids};
 
-/// The members of a cluster, and who leads it now.
+/// The members of a cluster and its current leader.
 pub(super) struct Members {
     ids: Vec<NodeId>,
     leader: Option<NodeId>,
     votes: Configuration,
 }
 
-/// The groups of a partition.
+/// The groups of nodes in a network partition.
 pub(super) struct Sides {
     pub(super) groups: Vec<Vec<NodeId>>,
-    /// Which of them has a majority, in words.
+    /// A message that lists the groups and says which has a majority.
     pub(super) summary: String,
 }
 
@@ -31,7 +28,7 @@ impl Members {
         &self.ids
     }
 
-    /// Whether a node that was named is one of them.
+    /// Checks that `node`, if given, is a member.
     pub(super) fn known(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
             Some(node) if !self.ids.contains(&node) => {
@@ -69,7 +66,8 @@ impl Members {
         }
     }
 
-    /// The sides of a partition. One group alone means: these against all others.
+    /// Validates the groups of a partition. If only one group is given, all other nodes form the
+    /// second.
     pub(super) fn sides(&self, groups: &[Vec<NodeId>]) -> Result<Sides, Refused> {
         let mut seen = BTreeSet::new();
         for node in groups.iter().flatten() {

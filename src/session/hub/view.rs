@@ -1,16 +1,16 @@
-//! What can never be until somebody acts, from what the nodes of a session's own cluster reported.
+//! Detects when waiting for a leader or a node is futile until the user intervenes.
 //!
-//! Kept true: only what was reported counts, not what was asked for.
-//! Not here: who asks for reports (`mod.rs`), whether the cluster takes writes (`insight/`).
+//! These checks use only the reported state of the cluster, and ignore pending operations.
 
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
 use crate::raft::{NodeId, format_node_ids};
 
-/// A node that could not be reached for so long is not waited for, in microseconds.
+/// Clients stop waiting for a node that has been unreachable for this many microseconds.
 const GONE_AFTER_US: u64 = 1_000_000;
 
-/// Why no node can lead until somebody restarts one, heals the network or lets the clock run; `None` where one may, and where others than
-/// this session may do that.
+/// Returns the reason why no leader can be elected until the user restarts a node, heals the
+/// network or resumes the clock. Always returns `None` for a remote cluster, which others may
+/// repair.
 #[must_use]
 pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
     if view.session.mode != SessionMode::Own {
@@ -42,7 +42,7 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
         .then(|| format!("no node reaches a majority, which is {quorum} of {all}: heal first"))
 }
 
-/// Why a node cannot be asked and will not be there soon; `None` where it may.
+/// Returns the reason why a node is unavailable, unless it may respond soon.
 #[must_use]
 pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
@@ -55,7 +55,7 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     }
 }
 
-/// A refused token or data directory that may explain why no leader is found.
+/// Returns a message if a rejected token or data directory may explain why no leader is found.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {
     let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.reach.as_ref()?.failure?) {
         (RunState::Unreachable { why, .. }, ConnectFailure::Denied) => {

@@ -1,4 +1,4 @@
-//! Leases in virtual time: a console that cannot be heard any more takes its faults with it.
+//! Tests in virtual time that a node heals a console's faults when the console becomes unreachable.
 #![allow(clippy::unwrap_used, reason = "a test that finds nothing there has failed")]
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,20 +17,20 @@ use turmoil::{Builder, Sim};
 use crate::support::consoles::{BOTH_KEYS, Console, FakeNode, Greeting, cut, lock, server, token, tokens};
 use crate::support::turmoil_net::{Simulated, until};
 
-/// Session of the console, over all its connections.
+/// The session ID that the console uses on all its connections.
 const SESSION: u128 = 77;
 
 #[derive(Default)]
 struct Seen {
-    /// Connections that the console has had.
+    /// The number of connections that the console has established.
     entered: AtomicU64,
-    /// Signs of life that were answered.
+    /// The number of pings that the node has answered.
     alive: AtomicU64,
-    /// What putting the fault came to, each time.
+    /// The node's reply to each attempt to inject the fault.
     put: Mutex<Vec<ControlReply>>,
 }
 
-/// One node, and one console that puts a long fault on it once and says each second that it is there.
+/// Simulates one node, and a console that injects a long fault and then pings every second.
 fn stage(node: &Arc<FakeNode>, seen: &Arc<Seen>) -> Sim<'static> {
     let mut sim = Builder::new()
         .rng_seed(11)
@@ -61,13 +61,13 @@ fn stage(node: &Arc<FakeNode>, seen: &Arc<Seen>) -> Sim<'static> {
     sim
 }
 
-/// One connection, for as long as it answers.
+/// Connects to the node, injects the fault, and pings until the connection fails.
 async fn visit(seen: &Seen) {
     let Ok(wire) = Simulated.dial("node:7000").await else { return };
     let greeting = Greeting { session: SESSION, ..Greeting::new(Access::Chaos, Some(token(3))) };
     let Ok(mut console) = Console::connect(wire, greeting).await else { return };
     seen.entered.fetch_add(1, Relaxed);
-    // The same numbers over each connection: only the first of each acts.
+    // Every connection reuses the same request IDs, so the node executes each request only once.
     let arm = ControlRequest::Arm { access: Access::Chaos, duration_ms: 3_600_000, reason: "a test".into() };
     console.request_with_id(1, None, arm).await;
     let put = console.request_with_id(2, None, cut(1, 600_000)).await;
@@ -88,7 +88,7 @@ fn faults_heal_when_their_console_is_cut_off_and_stay_while_it_reconnects() {
     let mut sim = stage(&node, &seen);
     let is_cut = || lock(&node.rules).0.is_cut(NodeId(1), NodeId(3));
     until(&mut sim, 20, "the fault is put", is_cut);
-    // Each visit lasts three seconds at most: the connections change, the session stays.
+    // The console reconnects every three seconds, but keeps its session ID.
     let entered = seen.entered.load(Relaxed);
     until(&mut sim, 60, "it has come again and again", || {
         assert!(is_cut(), "while its session talks");

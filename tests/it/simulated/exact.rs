@@ -1,5 +1,4 @@
-//! Runs that can be had again: the same line of text gives the same run, and another future from any moment on. The console
-//! goes back, stops at what it waits for, and takes single messages out.
+//! Tests deterministic replay, branches, breakpoints and held messages in simulated clusters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +13,10 @@ use crate::support::session::Driven;
 use crate::support::sweep::sweep;
 use crate::support::wait::TIMEOUT;
 
-/// What is looked at, in microseconds of cluster time.
+/// Runs are compared for this many microseconds of cluster time.
 const LOOKED_AT_US: u64 = 1_500_000;
 
-/// Does these things in a run; gives what happened in its first time, and the run.
+/// Runs the operations in a simulation, and returns its early events and its replay script.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
     let (mut session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("it starts");
     let mut told = Vec::new();
@@ -63,7 +62,7 @@ async fn a_run_is_a_line_of_text_that_gives_it_again_event_by_event() {
     let (second, _) = watch(again.clone(), &[]).await;
     let same = first.iter().zip(&second).take_while(|(one, other)| one == other).count();
     assert!(first == second, "{same}: {:#?} {:#?}", first.get(same), second.get(same));
-    // Another future begins where the past ends.
+    // A truncated script reproduces the first events, and then diverges.
     let (other, _) = watch(again.until(Duration::from_millis(100)), &[]).await;
     let same = first.iter().zip(&other).take_while(|(one, other)| one == other).count();
     assert!(same >= 5 && first != other, "{same} events are the same: {other:#?}");
@@ -84,7 +83,7 @@ fn simulated(seed: u64) -> Driven {
     Driven::over((session, guard))
 }
 
-/// What was done, in words.
+/// Returns the message in an answer.
 fn said(answer: &Answer) -> &str {
     match answer {
         Answer::Done(said) | Answer::Refused { why: said, .. } => said,
@@ -182,7 +181,7 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
     assert!(said(&refused).contains("no message is being held"), "{refused:?}");
     for (release, what) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
         cluster.good(&format!("hold {leader} type=AppendEntries")).await;
-        // Two of the others have it all the same.
+        // The write commits despite the held message, because the other followers form a majority.
         cluster.good("submit SET a 1").await;
         let released = cluster.good(release).await;
         assert!(said(&released).contains(&format!("AppendEntries from {leader}")), "{released:?}");
@@ -221,7 +220,6 @@ fn who_looks_on_changes_nothing_in_the_run_of_a_seed() {
     }
 }
 
-/// A seed of the swarm on the dashboard: its clients write, and its faults are told.
 #[tokio::test]
 async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
     let drawn = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
@@ -244,7 +242,7 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
     cluster.end().await;
 }
 
-/// A chosen bug is one of the whole process, so this test needs one of its own.
+/// Enabling a mutant affects the whole process, so this test must run in its own process.
 #[cfg(feature = "mutants")]
 #[tokio::test]
 #[ignore = "needs a process of its own and the name of a bug"]

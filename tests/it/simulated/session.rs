@@ -1,4 +1,4 @@
-//! A session over simulated hosts in virtual time: what an operator does in minutes passes in a moment.
+//! Tests sessions with simulated clusters in virtual time.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn spec(nodes: u64, seed: u64) -> Spec {
     Spec { seed, timing: Timing::PROCESS, link_delay_us: 200, ..Spec::new(nodes).real_time() }
 }
 
-/// Does these things one after another; each answer must say so.
+/// Runs the operations in order, and asserts that each succeeds with the expected text.
 async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
     for (line, said) in lines {
         let answer = session.ask(grammar::parse(line).expect("an operation")).await.expect("it lives");
@@ -46,17 +46,17 @@ async fn an_operator_can_do_everything() {
         ("wait leader", "leads"),
         ("submit SET k v", ""),
         ("read GET k", "v"),
-        // Members, and who of them leads.
+        // Change the membership and the leader.
         ("member add n4", "n4 is a voter now"),
         ("transfer n4", "n4 leads now"),
         ("member remove n1", "n1 is removed"),
-        // Nodes.
+        // Crash and pause nodes.
         ("crash n2", "n2 crashed"),
         ("restart n2", "n2 is running"),
         ("pause n3", "n3 is paused"),
         ("submit SET k w", ""),
         ("unpause n3", "n3 resumes"),
-        // Links and disks.
+        // Inject link and disk faults.
         ("delay n2 20ms", "is active"),
         ("cut n2>n3", "is active"),
         ("isolate n3", "cut off"),
@@ -67,7 +67,7 @@ async fn an_operator_can_do_everything() {
         ("submit SET k y", ""),
         ("wait down n2", "halted"),
         ("restart n2", "n2 is running"),
-        // Time.
+        // Stop and resume the clock.
         ("stop", "stopped"),
         ("resume", "runs"),
         ("wait converged", "3 nodes"),
@@ -146,7 +146,7 @@ async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again
     assert_eq!(guard.ended().await, None);
 }
 
-/// A cluster whose learner n4 lacks the last entry, because of this fault of its disk.
+/// Starts a cluster in which the given disk fault keeps learner n4 from storing the last entry.
 async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
     let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("it starts");
     let lines = [("wait leader", ""), ("member add n4 learner", ""), ("wait converged", ""), (fault, "")];

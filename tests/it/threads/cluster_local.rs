@@ -1,4 +1,4 @@
-//! Clusters in this process, driven through their session.
+//! Tests in-process clusters through their sessions.
 
 use std::fs;
 use std::io::{self, Read};
@@ -86,7 +86,8 @@ async fn a_leader_that_was_just_answered_reads_by_its_lease_alone() {
     let mut spec = fast(3);
     spec.timing.lease_reads = true;
     let mut cluster = Driven::start(spec);
-    // Its lease is over after 112 ms of cluster time: slowly enough to cut it off before.
+    // The lease lasts 112 ms of cluster time, so slow the clock to isolate the leader before it
+    // expires.
     cluster.all_good(&["wait leader", "submit SET a 1", "pace 1/500", "isolate leader"]).await;
     assert_eq!(cluster.value("read lease a").await, "1");
     cluster.all_good(&["pace real", "wait leader", "submit SET a 2"]).await;
@@ -94,7 +95,7 @@ async fn a_leader_that_was_just_answered_reads_by_its_lease_alone() {
     cluster.end().await;
 }
 
-/// A store that takes its time for each command.
+/// A key-value store that takes 100 ms to apply each command.
 #[derive(Default)]
 struct Slow(KvStore);
 
@@ -134,7 +135,8 @@ fn heartbeats_sent(view: &ClusterView) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
     let mut spec = fast(3).with_machine(Slow::default);
-    // Long enough for a busy computer, and much shorter than all commands together.
+    // The election timeout tolerates a busy machine, but is much shorter than applying all
+    // commands.
     spec.timing.election_timeout_ticks = 150;
     spec.timing.heartbeat_ticks = 2;
     spec.client_timeout_ticks = 6_000;
@@ -148,7 +150,7 @@ async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
     cluster.all_good(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");
-    // Five for each follower while one command is applied; one if that stopped the protocol.
+    // Each follower should get five heartbeats per command, but only one if applying blocked Raft.
     let commands = view.leader().and_then(|leader| leader.applied).expect("it has applied them").0;
     let sent = heartbeats_sent(&view) - sent;
     assert!(sent > 5 * commands, "{sent} heartbeats to two followers during {commands} commands");
@@ -156,7 +158,8 @@ async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
     cluster.end().await;
 }
 
-/// A node whose folder has less than it promised does not vote: with it, what was acknowledged could be voted away.
+/// A node that has lost data must not vote, or it could elect a leader that lacks acknowledged
+/// writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
     let root = tempfile::tempdir().unwrap();
@@ -171,7 +174,7 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
     cluster.all_good(&["wait leader", "crash n2", "wait leader", "submit SET a 2"]).await;
     cluster.end().await;
 
-    // As an earlier version has written it.
+    // Remove the `made` field, which earlier releases did not write.
     let toml = data.join("cluster.toml");
     let text = fs::read_to_string(&toml).unwrap();
     assert!(text.contains("made = [1, 2, 3]"), "{text}");
@@ -198,7 +201,7 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
         cluster.good("quit").await;
     }
 
-    // Without the list of stores it is still known that there was one.
+    // The wiped node must be detected even if the `peers` file is lost.
     fs::write(&toml, text).unwrap();
     fs::remove_dir_all(data.join("node-3")).unwrap();
     fs::remove_file(data.join("peers")).unwrap();
@@ -216,9 +219,9 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_can_never_come_true_is_refused_at_once() {
     let mut cluster = Driven::start(fast(3));
-    // What holds already does so while the clock stands still.
+    // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.all_good(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
-    // None of these would be answered within the patience of a test.
+    // These waits outlast the test's timeout, so the test passes only if they are refused early.
     let mut refused = async |before: &str, line: &str, says: &str| {
         cluster.good(before).await;
         let answer = cluster.ask(&format!("{line} timeout 10m")).await;
@@ -241,7 +244,7 @@ async fn what_can_never_come_true_is_refused_at_once() {
     cluster.end().await;
 }
 
-/// What nodes reported before must not make the console believe that their links are still cut.
+/// Stale reports must not make the console treat healed links as still cut.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_healed_is_in_nobodys_way() {
     let mut cluster = Driven::start(fast(3));

@@ -1,4 +1,4 @@
-//! The journal of a node: its milestones on disk, and what consoles that come later make of it.
+//! Tests the journal of notable events that a node keeps on disk, and how consoles read it.
 
 use std::fs;
 use std::path::Path;
@@ -37,7 +37,7 @@ fn ended() -> ClusterEventKind {
     ClusterEventKind::Note { node: N1, note: "it is shutting down on request".into() }
 }
 
-/// Writes a run of the node to its end.
+/// Writes the journal of one node incarnation, optionally ending with a clean shutdown.
 fn run(folder: &Path, what: impl IntoIterator<Item = ClusterEventKind>, ends: bool) {
     let journal = Journal::open(N1, folder).expect("a journal");
     for (at_us, what) in (0..).zip(what) {
@@ -72,7 +72,7 @@ fn a_later_run_reads_what_was_before_and_whether_it_ended_well() {
     assert_eq!(sudden[0].0, 5, "it is told when the next begins: {all:#?}");
 }
 
-/// This line must be read for as long as there are nodes that wrote such.
+/// A journal line in format version 1, which must stay readable.
 const LINE: &str = r#"{"check":"fd0aa223","version":1,"unix_us":1790000000000000,"at_us":5,"text":"n1 leads term 3","event":"AAEDAQU="}"#;
 
 #[test]
@@ -115,13 +115,14 @@ fn lines_of_a_later_version_are_counted_and_left_alone() {
 #[test]
 fn a_journal_stays_small_and_keeps_the_newest() {
     let folder = tempfile::tempdir().expect("a folder");
-    // More than fit, by lines of about 300 bytes.
+    // Write twice the journal's capacity, in lines of about 300 bytes.
     let note = |number: u64| ClusterEventKind::Note { node: N1, note: format!("{number} {}", "x".repeat(200)) };
     let journal = Journal::open(N1, folder.path()).expect("a journal");
     for number in 0..2 * BYTES_MAX / 300 {
         journal.record(ClusterTime::from_micros(number), note(number), false);
         if number % 500 == 0 {
-            // The queue is bounded: whoever writes faster than any node loses lines.
+            // Wait for the writer to catch up, because its bounded queue would otherwise drop
+            // lines.
             assert!(journal.read().blocking_recv().is_ok());
         }
     }
@@ -209,7 +210,7 @@ async fn an_attached_console_reads_the_journal_over_the_wire() {
     let data = folder.path().join("n1");
     let node = Served::start(data.clone(), KvStore::default).await;
     let attach = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));
-    // The first console stays until there is something to be told to the second.
+    // Wait for an election, so that the journal has an event for the second console to read.
     let mut first = Driven::over(attach().await.expect("it answers"));
     first.good("wait leader").await;
     first.end().await;

@@ -1,4 +1,4 @@
-//! Members that change while a cluster in this process works, by the words of the console.
+//! Tests membership changes on a running in-process cluster.
 
 use raft_tui::engine::native::{Disks, Spec};
 use raft_tui::model::{Answer, RefusalCode};
@@ -73,7 +73,7 @@ async fn what_would_stop_the_cluster_is_refused() {
     assert!(why.contains("`member force remove n2`"), "{why}");
     let (code, _) = refusal(&mut cluster, "member remove n9").await;
     assert_eq!(code, RefusalCode::UnknownNode);
-    // The one that is down can go, and then one more may fail.
+    // Removing the crashed node is allowed, because a majority keeps running.
     cluster.all_good(&["member remove n3", "submit SET a 1"]).await;
     cluster.end().await;
 }

@@ -1,4 +1,4 @@
-//! An attached cluster as a session, over nodes that say what the test tells them to.
+//! Tests sessions that are attached to scripted nodes.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
 use crate::support::wait::with_timeout;
 
-/// Node `id` of three: answers what it is asked with `reply`, and tells what it was asked.
+/// A scripted node that records the messages it receives.
 struct Node {
     asked: mpsc::UnboundedReceiver<FromConsole>,
 }
@@ -65,12 +65,12 @@ async fn answer(
             FromConsole::Request { id, request, .. } => FromNode::Reply { id: *id, reply: reply(request) },
         };
         let commands = matches!(said, FromConsole::Follow(FollowDetail::Everything { .. }));
-        // A test that is over listens no more.
+        // Sending fails only after the test has finished.
         let _ = tell.send(said);
         if talk.writer.send(&back).await.is_err() {
             return;
         }
-        // Entry 7 is a no-op. 10 and 11 were applied when nobody told.
+        // Entry 7 is a no-op, and the events for entries 10 and 11 are missing.
         for (index, after) in [(5, 4), (6, 5), (8, 6), (6, 5), (9, 8), (12, 11)] {
             let (node, index, after) = (whole.id, Index(index), Index(after));
             let what = ClusterEventKind::Applied { node, index, after, command: "SET a 1".into() };
@@ -115,7 +115,7 @@ async fn ask(session: &mut Session, line: &str) -> Answer {
     with_timeout(session.ask(grammar::parse(line).expect("a line"))).await.expect("the session lives")
 }
 
-/// The next request of this sort that a node was asked for.
+/// Waits for the next matching request that the node receives.
 async fn wished(node: &mut Node, sort: fn(&ControlRequest) -> bool) -> FromConsole {
     loop {
         let said = with_timeout(node.asked.recv()).await.expect("the node is there");
@@ -193,7 +193,7 @@ async fn faults_that_take_the_majority_away_are_short_and_all_end_with_the_sessi
         };
         assert!((ttl_ms - 5_000..=ttl_ms).contains(&fault.ttl_ms), "{line}: {fault:?}");
     }
-    // The partition has taken the place of the cut; what is left is healed when the session is gone.
+    // The partition replaces fault 1. Fault 2 is healed when the session is dropped.
     wished(&mut nodes[0], |request| matches!(request, ControlRequest::HealFault { fault: 1 })).await;
     drop(session);
     wished(&mut nodes[0], |request| matches!(request, ControlRequest::HealFault { fault: 2 })).await;
@@ -203,7 +203,7 @@ async fn faults_that_take_the_majority_away_are_short_and_all_end_with_the_sessi
 async fn a_crash_carries_the_facts_on_which_it_was_decided() {
     let (mut session, mut nodes) = three([yes, yes, yes]).await;
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
-    // This one says that it crashes, and stays.
+    // The scripted leader acknowledges the crash request, but keeps responding.
     let answer = ask(&mut session, "crash leader").await;
     assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains("is still responding")), "{answer:?}");
     let said = wished(&mut nodes[0], |request| matches!(request, ControlRequest::Crash)).await;
@@ -219,7 +219,7 @@ async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_a
         let (mut welcome, view) = of_three(at as u64 + 1, &addresses, at < 2);
         if at == 2 {
             welcome.cluster = 78;
-            // It comes last, so that the others are the cluster.
+            // Delay the foreign node, so that the session adopts the cluster of the other two.
             tokio::spawn(async move {
                 tokio::time::sleep(std::time::Duration::from_millis(300)).await;
                 let mut node = serve(node, welcome, view, yes);

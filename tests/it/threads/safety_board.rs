@@ -1,5 +1,6 @@
-//! The board of a session over real nodes, under the faults that show five bugs: with a bug compiled in and chosen it turns
-//! red, and without it stays green. `processes::museum` runs the red half, a process for each bug.
+//! Tests the live safety checker on real nodes, under faults that expose five deliberate bugs.
+//!
+//! The checker must report a violation when one of the bugs is enabled, and none otherwise.
 
 use raft_tui::engine::native::Spec;
 use raft_tui::model::{ClusterView, Request, SafetyVerdict, grammar};
@@ -7,22 +8,23 @@ use raft_tui::raft::NodeId;
 
 use crate::support::session::Driven;
 
-/// What is done to the cluster.
+/// A fault scenario to run against the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Hardship {
-    /// Each write of a follower takes long, so that what is acknowledged and what is durable can differ.
+    /// A follower's disk is slow, which exposes acknowledgements of writes that are not yet
+    /// durable.
     SlowDisks,
-    /// A leader that was cut off comes back with entries that others have replaced.
+    /// An isolated leader rejoins with entries that conflict with the new leader's log.
     FormerLeader,
-    /// A leader that was cut off is asked to read before it knows that there is another.
+    /// An isolated leader receives reads before it learns of the new leader.
     StaleReads,
-    /// Nodes restart one after the other, while others write.
+    /// The nodes restart one at a time, with writes in between.
     Restarts,
 }
 
 const ALL: [Hardship; 4] = [Hardship::SlowDisks, Hardship::FormerLeader, Hardship::StaleReads, Hardship::Restarts];
 
-/// Real nodes with real disks, at the speed of real time.
+/// Starts three nodes with on-disk storage, running in real time.
 fn start(seed: u64) -> Driven {
     Driven::start(Spec { seed, client_timeout_ticks: 100, ..Spec::new(3).real_time() })
 }
@@ -31,13 +33,13 @@ fn leader(cluster: &Driven) -> NodeId {
     cluster.view().leader().map_or(NodeId(1), |leader| leader.id)
 }
 
-/// Asks, and does not wait for the answer: nobody may be there to give one.
+/// Sends an operation without waiting for its answer, which may never come.
 async fn send(cluster: &Driven, line: &str) {
     let operation = grammar::parse(line).expect("it is an operation");
     cluster.session.operations.send(Request::new(0, operation)).await.expect("the cluster listens");
 }
 
-/// Until some node can be asked; a broken cluster may have none.
+/// Waits for a leader, but tolerates a timeout because a buggy cluster may never elect one.
 async fn wait_for_a_leader(cluster: &mut Driven) {
     cluster.ask("wait leader timeout 5s").await;
 }
@@ -58,7 +60,8 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
         }
         Hardship::FormerLeader => {
             cluster.ask(&format!("isolate {led}")).await;
-            // More than the others write meanwhile, so that there is something in the place of each of their entries.
+            // Write more entries than the new leader will, so that each of its entries has a
+            // conflict.
             for value in 0..9 {
                 send(cluster, &format!("submit via {led} SET lost {value}")).await;
             }
@@ -70,7 +73,8 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
             cluster.ask("wait converged timeout 5s").await;
         }
         Hardship::StaleReads => {
-            // Slowly enough to ask the old leader between the first write of the new one and its own step down.
+            // Slow the clock, so that reads reach the old leader after the new leader's write but
+            // before it steps down.
             cluster.ask("pace 1/10").await;
             cluster.ask(&format!("isolate {led}")).await;
             wait_for_a_leader(cluster).await;
@@ -114,7 +118,7 @@ async fn correct_nodes_stay_safe_under_the_faults_that_show_bugs() {
     cluster.end().await;
 }
 
-/// Bugs, and what shows each.
+/// Each deliberate bug, with the scenario that exposes it.
 #[cfg(feature = "mutants")]
 const BUGS: [(&str, Hardship); 5] = [
     ("ack_before_sync", Hardship::SlowDisks),
@@ -124,11 +128,11 @@ const BUGS: [(&str, Hardship); 5] = [
     ("nondeterministic_apply", Hardship::Restarts),
 ];
 
-/// A minute of cluster time.
+/// Each bug must be detected within one minute of cluster time.
 #[cfg(feature = "mutants")]
 const FOUND_WITHIN_US: u64 = 60_000_000;
 
-/// A chosen bug is one of the whole process, so this test needs one of its own.
+/// Enabling a mutant affects the whole process, so this test must run in its own process.
 #[cfg(feature = "mutants")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a process of its own and the name of a bug"]

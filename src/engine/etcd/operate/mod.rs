@@ -1,7 +1,8 @@
-//! Operations on an etcd cluster: a plan first, then one step at a time.
+//! Plans maintenance operations on an etcd cluster, and executes them one step at a time.
 //!
-//! etcd has no preconditions on these calls. So the cluster is surveyed again just before each attempt of each step, and the
-//! operation stops if the leader, the term, the members or their health are not as planned.
+//! etcd's API has no preconditions for these calls, so the cluster is inspected again before every
+//! attempt. The operation stops if the leader, the term, the members or their health differ from
+//! the plan.
 
 mod compare;
 mod endpoints;
@@ -37,7 +38,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Members are given by name or by id.
+/// A maintenance operation on etcd. Members are specified by name or by ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EtcdOperation {
     Transfer(Option<String>),
@@ -73,7 +74,7 @@ impl From<RequestError> for EtcdError {
 
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct StepResult {
-    /// False if the step failed, or if a check found something.
+    /// False if the step failed, or if a check found a problem.
     pub ok: bool,
     pub text: String,
     #[serde(flatten)]
@@ -90,12 +91,12 @@ impl StepResult {
 /// Carries out the steps of one plan.
 pub struct EtcdOperator {
     endpoints: Endpoints,
-    /// The cluster as the next step expects it.
+    /// The cluster state that the next step expects.
     expected: Survey,
 }
 
 impl EtcdOperator {
-    /// Makes a plan. This only reads.
+    /// Plans an operation without changing the cluster.
     pub async fn plan(options: EngineOptions, operation: &EtcdOperation) -> Result<(Self, EtcdPlan), EtcdError> {
         let (endpoints, listed) = Endpoints::open(&options).await?;
         let mut survey = Survey::take(&endpoints, &listed, None).await;
@@ -104,7 +105,7 @@ impl EtcdOperator {
         EtcdPlan::new(operation, &expected).map(|plan| (Self { endpoints, expected }, plan))
     }
 
-    /// Checks the cluster, carries a step out, and waits until the voters that were healthy are so again.
+    /// Checks the cluster, executes a step, and waits for the previously healthy voters to recover.
     pub async fn run(&mut self, PlannedStep { step, .. }: &PlannedStep) -> Result<StepResult, EtcdError> {
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let result = loop {
@@ -142,7 +143,7 @@ impl EtcdOperator {
         self.expected.member(id).is_ok_and(Surveyed::is_healthy_voter)
     }
 
-    /// Surveys the cluster, and fails unless it is still the one whose plan the user has accepted.
+    /// Inspects the cluster, and fails if it has changed since the user accepted the plan.
     async fn check_unchanged(&self, step: &Step) -> Result<Survey, EtcdError> {
         let changed = |what| Err(EtcdError::Refused(format!("{what} since the plan: run the command again")));
         let now = self.survey().await.check_data()?;
@@ -169,12 +170,12 @@ impl EtcdOperator {
     }
 }
 
-/// etcd refuses to change members until all have been connected for five seconds, and to promote a learner that lags.
+/// Returns whether an etcd error is worth retrying. etcd rejects membership changes until all
+/// members have been connected for five seconds, and does not promote a lagging learner.
 fn is_temporary(refusal: &str) -> bool {
     ["unhealthy cluster", "in sync"].iter().any(|part| refusal.contains(part))
 }
 
-/// etcd knows nothing of arming, so only the session enforces it.
 impl Administer for Api {
     fn arm(&self, _: Access, _: u64, _: String) -> Box<dyn Asked> {
         done()

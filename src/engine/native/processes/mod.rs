@@ -1,13 +1,8 @@
-//! A cluster of one's own as child processes of this executable: `raft-tui node`, one a node, over TCP on loopback.
+//! Runs a cluster as `raft-tui node` child processes that communicate over loopback TCP.
 //!
-//! The hub reaches them over their control ports, with a token made for the run; a supervisor does what only a parent
-//! can: SIGKILL is a crash, SIGSTOP a pause, a new process a restart. A child's standard input is a pipe whose other end
-//! this process holds: when it is gone, however it went, the child ends.
-//!
-//! Kept true: a process is signalled only while it is not reaped; a node has at most one process at a time; without
-//! `keep` no child outlives the session.
-//! Not here: what nodes report and how faults are put in force (`hub/`), the folder's format (`folder.rs`), what the hub asks
-//! for (`launcher.rs`).
+//! The session connects to their control ports with a freshly generated token. Unless `keep` is
+//! set, no child outlives the session: its standard input is a pipe from this process, and it exits
+//! when that pipe closes.
 
 mod launcher;
 
@@ -41,7 +36,7 @@ use crate::transport::net::Tcp;
 use crate::util::durable;
 use launcher::Processes;
 
-/// Everything but another pace.
+/// The capabilities of a cluster of child processes, whose pace is fixed at startup.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: Can::Yes,
     restart: Can::Yes,
@@ -61,37 +56,38 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 /// The name of the cluster.
 const CLUSTER: &str = "demo";
 
-/// How often other ports are tried when somebody else was faster.
+/// The maximum number of startup attempts if other processes take the chosen ports.
 const PORT_TRIES: usize = 5;
 
-/// How long the processes may take to be ready before the session begins without them.
+/// How long to wait for the processes to become ready before starting the session anyway.
 const READY_WITHIN: Duration = Duration::from_secs(10);
 
-/// How long processes get to end in order, and then to be killed.
+/// How long the processes have to exit gracefully before they are killed.
 const END_WITHIN: Duration = Duration::from_secs(5);
 const KILL_WITHIN: Duration = Duration::from_secs(1);
 
-/// What is read of the end of a child's standard error.
+/// The number of bytes that are read from the end of a child's standard error.
 const STDERR_READ: u64 = 4 << 10;
 
-/// A cluster of processes to be started.
+/// The configuration of a cluster of child processes.
 #[derive(Clone)]
 pub struct ProcessSpec {
-    /// The executable: this one.
+    /// The path of the `raft-tui` executable.
     pub program: PathBuf,
-    /// Nodes, pace, seed and folder, as of a cluster in this process.
+    /// The settings that are shared with in-process clusters.
     pub cluster: Spec,
     /// Leave the processes running when the session ends.
     pub keep: bool,
-    /// What their logs hold.
+    /// The log level of the node processes.
     pub log_level: Option<String>,
-    /// Each incarnation of a node writes its trace into a file of its own, beside this one: see [`trace_file`].
+    /// The base path of the trace files. Each incarnation of a node writes its own (see
+    /// [`trace_file`]).
     pub trace: Option<PathBuf>,
-    /// Messages too go into the traces.
+    /// Whether the traces include messages between nodes.
     pub trace_messages: bool,
 }
 
-/// How another console reaches a cluster of processes. It is displayed as a shell command.
+/// The details that another console needs to attach to the cluster, displayed as a shell command.
 #[derive(Clone, Debug)]
 pub struct AttachHint {
     pub addresses: Vec<String>,
@@ -138,7 +134,8 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Cl
     Ok((session, guard, attach))
 }
 
-/// Where a node writes the trace of an incarnation: `FILE.n1`, and `FILE.n1.2` after it was restarted.
+/// Returns the trace path for an incarnation of a node: `FILE.n1` at first, and `FILE.n1.2` after a
+/// restart.
 #[must_use]
 pub fn trace_file(file: &Path, node: NodeId, incarnation: u32) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
@@ -153,28 +150,27 @@ fn io_error<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(std::io::Err
     move |source| ClusterError::Io { doing, path: path.to_owned(), source }
 }
 
-/// A file that nobody else can read, in the place of any other.
+/// Writes a file that only the current user can read, replacing any existing file.
 fn write_private(path: &Path, text: &str) -> Result<(), ClusterError> {
     durable::replace(path, durable::PRIVATE, text.as_bytes()).map_err(io_error("writing", path))
 }
 
-/// One node's process, through its incarnations.
+/// The state of a node's process, including what persists across restarts.
 #[derive(Default)]
 struct Process {
-    /// Takes signals for it, as long as it is not reaped.
     signals: Option<mpsc::UnboundedSender<Signal>>,
     paused: bool,
-    /// It was killed by us, at this time.
+    /// The time at which the console killed the process.
     killed_at_us: Option<u64>,
-    /// It is to be started again when it is reaped.
+    /// Whether to restart the node once its process has been reaped.
     again: bool,
-    /// The incarnation before this one: what is still heard of it is old.
+    /// The node's epoch before its last restart. Reports with this epoch are stale.
     epoch_before: Option<Epoch>,
     halts_on_purpose: bool,
     ended: Option<RunState>,
     exit_code: Option<i32>,
     starts: u32,
-    /// Its node was removed from the cluster.
+    /// Whether the node has been removed from the cluster.
     forgotten: bool,
 }
 
@@ -183,7 +179,7 @@ struct Exited {
     status: Option<ExitStatus>,
 }
 
-/// The parent of all processes of a cluster.
+/// Starts and tracks the node processes of a cluster.
 pub(super) struct Supervisor {
     spec: ProcessSpec,
     folder: Folder,
@@ -219,7 +215,8 @@ impl Supervisor {
         }
     }
 
-    /// Starts all processes and waits until they are ready or have ended. Takes other ports when some are taken.
+    /// Starts all processes, and waits until they are ready or have exited. Retries with new ports
+    /// if one is in use.
     async fn start_all(&mut self) -> Result<(), ClusterError> {
         let nodes = self.spec.cluster.nodes;
         self.ports = self.folder.ports()?.unwrap_or_default();
@@ -251,7 +248,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Starts the process of a new node, which joins the others; gives the address at which they reach it.
+    /// Starts a new node that joins the cluster, and returns its peer address.
     fn add(&mut self, node: NodeId) -> Result<String, ClusterError> {
         self.ports.make_room(node)?;
         self.folder.keep_ports(&self.ports)?;
@@ -262,7 +259,8 @@ impl Supervisor {
         Ok(self.ports.peer_address(node))
     }
 
-    /// Waits until all are ready or one has ended; true: one has ended because its port was taken.
+    /// Waits until all processes are ready or have exited. Returns `true` if one exited because its
+    /// port was in use.
     async fn ready(&mut self) -> bool {
         let started = Instant::now();
         while started.elapsed() < READY_WITHIN {
@@ -355,7 +353,7 @@ impl Supervisor {
         } else {
             command.arg("--die-with-parent").stdin(Stdio::piped());
         }
-        // A key pressed at this terminal is not meant for them.
+        // Use a separate process group, so that Ctrl-C in the terminal does not reach the node.
         command.process_group(0).stdout(Stdio::null());
         command
     }
@@ -401,13 +399,13 @@ impl Supervisor {
         Ok(())
     }
 
-    /// The last that a process wrote to standard error, safe to show.
+    /// Returns the last line of a process's standard error, sanitized for display.
     fn last_words(&self, node: NodeId) -> String {
         use std::io::{Read as _, Seek as _, SeekFrom};
         let mut bytes = Vec::new();
         if let Ok(mut file) = fs::File::open(self.stderr_file(node)) {
             let length = file.metadata().map_or(0, |meta| meta.len());
-            // What cannot be read is not shown.
+            // Ignore read errors, because the output only serves as a diagnostic.
             let _ = file.seek(SeekFrom::Start(length.saturating_sub(STDERR_READ)));
             let _ = file.take(STDERR_READ).read_to_end(&mut bytes);
         }
@@ -418,7 +416,6 @@ impl Supervisor {
         last
     }
 
-    /// Takes note of processes that have ended, and says which and how.
     pub(super) fn poll(&mut self) -> Vec<(NodeId, String)> {
         let mut ended = Vec::new();
         while let Ok(exited) = self.exited.try_recv() {
@@ -472,12 +469,10 @@ impl Supervisor {
         self.processes.keys().copied().collect()
     }
 
-    /// Whether its process is there.
     pub(super) fn is_alive(&self, node: NodeId) -> bool {
         self.processes.get(&node).is_some_and(|process| process.signals.is_some())
     }
 
-    /// What is known of a node from its process, where that is more than what it reports itself.
     pub(super) fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
         if process.again {
@@ -507,7 +502,6 @@ impl Supervisor {
         }
     }
 
-    /// SIGKILL.
     pub(super) fn kill(&mut self, node: NodeId) {
         let at_us = self.started.elapsed().as_micros() as u64;
         self.signal(node, Signal::KILL);
@@ -516,7 +510,6 @@ impl Supervisor {
         }
     }
 
-    /// Starts a process that does not run, or that is being killed when it is reaped. `epoch`: the last that was heard.
     pub(super) fn restart(&mut self, node: NodeId, epoch: Option<Epoch>) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         process.epoch_before = epoch;
@@ -527,7 +520,6 @@ impl Supervisor {
         }
     }
 
-    /// SIGSTOP or SIGCONT to one.
     pub(super) fn pause(&mut self, node: NodeId, pause: bool) {
         if let Some(process) = self.processes.get_mut(&node) {
             process.paused = pause;
@@ -537,7 +529,7 @@ impl Supervisor {
         }
     }
 
-    /// SIGSTOP or SIGCONT to all; who was paused by itself stays so.
+    /// Stops or resumes all processes. Nodes that were paused individually stay paused.
     pub(super) fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.clock.stop();
@@ -554,7 +546,6 @@ impl Supervisor {
         }
     }
 
-    /// These will halt because they were asked to: that is no trouble.
     pub(super) fn expect_halt(&mut self, nodes: &[NodeId]) {
         for node in nodes {
             if let Some(process) = self.processes.get_mut(node) {
@@ -563,12 +554,12 @@ impl Supervisor {
         }
     }
 
-    /// Ends all processes in order, or leaves them running, and says what was done.
+    /// Shuts all processes down unless `keep` is set, and returns a message for the user.
     async fn end(&mut self) -> String {
         let worst = self.worst;
         let running: Vec<_> = self.ids().into_iter().filter(|node| self.is_alive(*node)).collect();
         for node in &running {
-            // A process that stands still takes no other signal but the last.
+            // Resume the process first, because a stopped process cannot handle SIGTERM.
             self.signal(*node, Signal::CONT);
         }
         if self.spec.keep {
@@ -587,7 +578,7 @@ impl Supervisor {
         crate::session::launcher::ALL_ENDED.to_owned()
     }
 
-    /// Waits until no process is there; false: there still is one.
+    /// Waits for all processes to exit. Returns `false` on timeout.
     async fn wait_for_ends(&mut self, within: Duration) -> bool {
         let deadline = Instant::now() + within;
         while self.processes.values().any(|process| process.signals.is_some()) {
@@ -605,10 +596,10 @@ impl Supervisor {
     }
 }
 
-/// The exit code of a node whose address is taken.
+/// The exit code of a node whose address is already in use.
 const ADDRESS_IN_USE: i32 = 69;
 
-/// What a node's exit code says, where it stopped itself.
+/// Maps a node's exit code to the reason why it halted.
 const fn trouble(code: i32) -> Option<HaltReason> {
     Some(match code {
         65 => HaltReason::Corrupt,
@@ -622,7 +613,8 @@ const fn trouble(code: i32) -> Option<HaltReason> {
     })
 }
 
-/// Keeps the settings of a deployed node, which a container has in its environment, from a demo's nodes.
+/// Removes the environment variables that configure a deployed node, so that demo nodes in a
+/// container do not inherit them.
 fn without_node_settings(mut command: Command) -> Command {
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with(super::NODE_VARIABLE_PREFIX) || name == "NOTIFY_SOCKET" {

@@ -1,8 +1,7 @@
-//! The hosts of a simulated cluster, and what their nodes tell: the work of a node's driver, for all of them.
+//! Passes requests to simulated nodes, and publishes their reports and events.
 //!
-//! Kept true: who waits for a node that ends hears so; a node that leads, or does no more, has reported that before anybody
-//! hears of it.
-//! Not here: what an operator asks of hosts (`mod.rs`), what happens on them (`sim/`).
+//! Requests that are pending when a node stops fail instead of hanging. After a leadership change,
+//! the node's report is published before the corresponding event.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -26,28 +25,28 @@ use crate::transport::mesh::Mesh;
 use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
 
-/// Time between two reports of dropped messages.
+/// The interval between reports of dropped messages.
 const DROPS_EVERY: Duration = Duration::from_secs(1);
 
-/// A simulated host, through the starts of its node.
+/// The state of a simulated host, which persists across restarts of its node.
 pub(super) struct Host {
     pub(super) service: Arc<HostedNode>,
     pub(super) requests: mpsc::Sender<PendingRequest<Caller>>,
     pub(super) transfers: mpsc::Sender<PendingTransfer>,
     pub(super) report: watch::Sender<Option<Arc<Report>>>,
     pub(super) reported_at: Option<Instant>,
-    /// Its node runs, or stands still.
+    /// Whether the node is running or paused.
     pub(super) is_up: bool,
     pub(super) paused: bool,
-    /// It will halt because somebody asked for it.
+    /// Whether an injected fault is expected to halt the node.
     pub(super) halts_on_purpose: bool,
-    /// What faults did to its disk when this was looked at last.
+    /// The disk faults that were last passed to the simulator.
     pub(super) disk: DiskRules,
-    /// How fast its clock ran then.
+    /// The clock rate that was last passed to the simulator.
     pub(super) clock_rate: ClockRate,
-    /// Index of the client's command that its node applied last.
+    /// The log index of the last client command that the node applied.
     pub(super) last_command: Option<Index>,
-    /// Its place in the network of the probes.
+    /// The node's connection to the network that carries link probes.
     pub(super) link: Option<Link>,
     pub(super) clients: BTreeMap<Ticket, Caller>,
     pub(super) backups: BTreeMap<Ticket, mpsc::Sender<FrozenState>>,
@@ -55,7 +54,7 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// Whoever waits for its node hears that it is gone.
+    /// Drops all pending requests, which tells their callers that the node has stopped.
     fn forget_clients(&mut self) {
         self.clients.clear();
         self.backups.clear();
@@ -64,20 +63,20 @@ impl Host {
     }
 }
 
-/// The world and all that is known of it here.
+/// The simulator and the state of its hosts.
 pub(super) struct Inner {
     pub(super) clock: ClusterClock,
     pub(super) world: DrivenWorld,
     pub(super) hosts: BTreeMap<NodeId, Host>,
-    /// The rules in each node's place in the network.
+    /// The link rules that each node has set.
     pub(super) rules: BTreeMap<NodeId, Rules>,
-    /// Faults of a seed that were not told yet, with their times.
+    /// The seed-generated faults that have not been shown to the user yet, with their times.
     pub(super) planned: Vec<(u64, String)>,
-    /// What the faults of a seed did to links when this was looked at last.
+    /// The seed-generated link rules that were last applied to the probe network.
     pub(super) planned_links: Option<Rules>,
-    /// Carries probes alone, under the same rules.
+    /// A separate network for link probes, with the same rules as the simulated network.
     pub(super) probes: Mesh,
-    /// Messages that rules have dropped, by sender and receiver.
+    /// The number of messages dropped by link rules, by sender and receiver.
     pub(super) dropped: BTreeMap<(NodeId, NodeId), u64>,
     pub(super) drops_told: Instant,
     pub(super) started: Instant,
@@ -87,12 +86,12 @@ pub(super) struct Inner {
 pub(super) struct Shared {
     pub(super) inner: Mutex<Inner>,
     pub(super) clock: ClusterClock,
-    /// Something may be due earlier than before.
+    /// Wakes the simulation task when its next event may have moved earlier.
     pub(super) changed: Notify,
 }
 
 impl Shared {
-    /// The world as it is now.
+    /// Locks the simulator, and advances it to the current time.
     pub(super) fn lock(&self) -> MutexGuard<'_, Inner> {
         let mut inner = lock(&self.inner);
         inner.catch_up();
@@ -100,7 +99,7 @@ impl Shared {
         inner
     }
 
-    /// Lets time pass, for ever.
+    /// Runs simulator events as they become due. Never returns.
     pub(super) async fn drive(&self) {
         loop {
             let next_us = lock(&self.inner).world.next_us();
@@ -119,7 +118,7 @@ impl Shared {
         }
     }
 
-    /// Hands requests to a node, for as long as there are any.
+    /// Passes requests to a node until both channels are closed.
     pub(super) async fn serve(
         &self,
         node: NodeId,
@@ -129,7 +128,7 @@ impl Shared {
         loop {
             tokio::select! {
                 biased;
-                // All inputs wait while time stands still.
+                // Requests wait while the cluster clock is stopped.
                 Some(request) = requests.recv() => {
                     self.clock.running().await;
                     self.lock().ask(node, request);
@@ -158,7 +157,7 @@ impl Inner {
         self.end(node, RunState::Crashed { at_us });
     }
 
-    /// A node has ended.
+    /// Records that a node has stopped.
     fn end(&mut self, node: NodeId, run_state: RunState) {
         self.probes.detach(node);
         if let Some(host) = self.hosts.get_mut(&node) {
@@ -180,7 +179,7 @@ impl Inner {
         self.settle();
     }
 
-    /// Asks a node for a client.
+    /// Submits a client request to a node.
     fn ask(&mut self, node: NodeId, PendingRequest { request, responder }: PendingRequest<Caller>) {
         let mut backup = None;
         let ticket = self.world.request(node, |ticket| {
@@ -213,7 +212,7 @@ impl Inner {
         self.world.set_links(merged(&self.rules, self.world.clean_links()));
     }
 
-    /// All happens that is due by now.
+    /// Applies any new clock and disk faults, and runs the simulator up to the current time.
     fn catch_up(&mut self) {
         for (node, host) in &mut self.hosts {
             let rate = host.service.spec.clock.rate();
@@ -231,7 +230,7 @@ impl Inner {
         self.settle();
     }
 
-    /// Tells everybody what happened.
+    /// Delivers the simulator's new events, replies and reports.
     pub(super) fn settle(&mut self) {
         let now = Instant::now();
         let happened = self.world.take_events();
@@ -273,7 +272,7 @@ impl Inner {
         }
     }
 
-    /// All nodes that run report now.
+    /// Publishes a report for every running node.
     pub(super) fn publish_all(&mut self) {
         let up = self.hosts.iter().filter(|(_, host)| host.is_up && !host.paused);
         for node in up.map(|(node, _)| *node).collect::<Vec<_>>() {
@@ -281,7 +280,7 @@ impl Inner {
         }
     }
 
-    /// A node has started: from now on it reports.
+    /// Connects a node that has just started, and publishes its first report.
     fn begin(&mut self, node: NodeId) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
         (host.is_up, host.last_command) = (true, None);
@@ -341,7 +340,7 @@ impl Inner {
             }
             HostEventKind::Frozen(ticket, state) => {
                 if let Some(to) = host.backups.remove(&ticket) {
-                    // Whoever asked may have gone.
+                    // The caller may have stopped waiting for the backup.
                     let _ = to.try_send(*state);
                 }
             }
@@ -351,9 +350,9 @@ impl Inner {
         }
     }
 
-    /// A node has stopped itself.
+    /// Records that a node has halted on an error.
     fn halted(&mut self, node: NodeId, why: String, trouble: HaltReason) {
-        // What a seed does to a node on purpose is for its judge alone.
+        // Seed-generated faults halt nodes on purpose, and the simulator checks those halts itself.
         let is_planned = self.world.follows_plan();
         let is_intentional =
             is_planned || trouble.is_intentional() || self.hosts.get(&node).is_some_and(|host| host.halts_on_purpose);
@@ -363,7 +362,8 @@ impl Inner {
         self.end(node, RunState::Halted { why });
     }
 
-    /// The judge has found a broken rule: nothing goes on. `node` did something last.
+    /// Halts all nodes after a safety violation. The violation is attributed to `node`, which acted
+    /// last.
     fn violated(&mut self, node: NodeId, evidence: &str) {
         let term = self.world.report(node).map_or(Term::ZERO, |told| told.status.hard_state.current_term);
         self.publish(node, Some(evidence));

@@ -1,15 +1,13 @@
-//! A cluster of simulated hosts: real nodes with simulated disks and links, and a judge that checks every event.
+//! Runs real nodes on simulated disks and links, and checks the safety rules after every event.
 //!
-//! Simulated time is cluster time, and that follows tokio's clock. In a runtime whose clock is paused, time moves on to the next
-//! event, or to the next task that sleeps, whenever nobody has anything else to do: minutes pass in seconds. Then, on one
-//! thread, equal seeds and equal requests give equal runs. In any other runtime the cluster runs at the speed of real time.
+//! Simulated time follows tokio's clock. If that clock is paused, time jumps to the next event
+//! whenever all tasks are idle, so minutes pass in seconds. On a single thread, the same seed and
+//! requests then produce the same run. Otherwise, the cluster runs in real time.
 //!
-//! Kept true: requests, leases, faults and events go through the same server state as everywhere; when a rule is broken, all
-//! nodes halt and say which.
-//! Not here: what nodes tell (`hosts.rs`), hosts and the judge (`sim/`), what is the same for all nodes of this process
-//! (`own.rs`).
+//! Requests, faults and events pass through the same server code as in a real cluster. If a safety
+//! rule is violated, all nodes halt and report the violation.
 
-// Its clock is tokio's paused one, which a library does not bring along.
+// Deterministic replay needs tokio's paused clock, which only the `console` feature enables.
 #[cfg(feature = "console")]
 pub mod exact;
 mod hosts;
@@ -58,16 +56,18 @@ use hosts::{Host, Inner, Shared};
 /// The name of the cluster.
 const NAME: &str = "simulated";
 
-/// The time of day at which simulated time begins: 2026-01-01, in microseconds since 1970.
+/// The wall-clock time at which a simulation starts (2026-01-01), in microseconds since the Unix
+/// epoch.
 const BEGAN_UNIX_US: u64 = 1_767_225_600_000_000;
 
-/// Requests that wait for a node; what is beyond is told that it is busy.
+/// The maximum number of queued requests per node. Further requests are rejected as busy.
 const REQUESTS_MAX: usize = 4_096;
 
 const CAPABILITIES: Capabilities = Capabilities { pause: Can::Yes, ..in_process::CAPABILITIES };
 
-/// Starts a simulated cluster; it runs until the session asks it to quit or is dropped. Its nodes keep their logs in memory and
-/// run the default machine, whatever `spec` says of that. Must be called within a tokio runtime.
+/// Starts a simulated cluster, which runs until the session quits or is dropped. The nodes always
+/// use in-memory logs and the default state machine, regardless of `spec`. Must be called within a
+/// tokio runtime.
 pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
@@ -75,7 +75,7 @@ pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     Ok(serve(spec, Simulated::started(spec)))
 }
 
-/// The session's number on all nodes. Nothing here is random but by the seed.
+/// Derives the session ID from the seed, to keep the run deterministic.
 fn session_of(spec: &Spec) -> u128 {
     u128::from(spec.seed) + 1
 }
@@ -93,7 +93,7 @@ fn serve(spec: &Spec, simulated: Simulated) -> (Session, Guard) {
     Hub::new(hub, Box::new(simulated)).serve()
 }
 
-/// Real time is tokio's, the time of day that of the simulation.
+/// A clock that follows tokio's time, and whose wall-clock time starts at a fixed date.
 struct SimulatedClock {
     clock: ClusterClock,
     started: Instant,
@@ -125,7 +125,8 @@ impl SessionClock for SimulatedClock {
     }
 }
 
-/// The way to a node whose reports are dated, as those over a wire are: one that stands still reports nothing.
+/// A connection to a simulated node. As with a remote node, its last report grows stale while the
+/// node is paused.
 struct Dated {
     direct: Direct,
     service: Arc<HostedNode>,
@@ -133,7 +134,7 @@ struct Dated {
 
 impl ControlPort for Dated {
     fn snapshot(&self) -> NodeSnapshot {
-        // While time stands still nothing is new, and nothing grows old.
+        // Reports do not age while the cluster clock is stopped.
         let is_stopped = self.service.spec.clock.is_stopped();
         let last_seen_at = if is_stopped { Some(Instant::now()) } else { self.service.reported_at() };
         NodeSnapshot { last_seen_at, is_remote: true, ..self.direct.snapshot() }
@@ -156,7 +157,7 @@ impl ControlPort for Dated {
     }
 }
 
-/// A node's place in the simulated network.
+/// One node's interface to the simulated network.
 struct Place {
     node: NodeId,
     clock: ClusterClock,
@@ -204,7 +205,8 @@ impl Network for Place {
         let probed = self.ask(|inner| {
             let mut probed = inner.probes.link_measurements(self.node);
             for link in &mut probed {
-                // Messages go another way than probes.
+                // Raft messages bypass the network that carries probes, so take their byte count
+                // from the simulator.
                 link.counts.message_bytes = inner.world.received(link.peer, self.node).bytes;
             }
             probed
@@ -225,7 +227,7 @@ impl Network for Place {
     }
 }
 
-/// Ways to nodes by their addresses; nodes may be added later.
+/// The node handles by address. The map grows when nodes are added.
 type Handles = Arc<Mutex<BTreeMap<String, Arc<dyn NodeHandle>>>>;
 
 struct Simulated {
@@ -236,12 +238,12 @@ struct Simulated {
     handles: Handles,
     commands: &'static dyn CommandSet,
     started: Instant,
-    /// They end with this.
+    /// The background tasks, which are aborted on drop.
     tasks: JoinSet<()>,
 }
 
 impl Simulated {
-    /// A cluster whose members start now.
+    /// Creates a simulated cluster and starts its nodes.
     fn started(spec: &Spec) -> Self {
         let mut simulated = Self::new(spec.clone(), session_of(spec));
         for node in (1..=spec.nodes).map(NodeId) {
@@ -251,7 +253,7 @@ impl Simulated {
         simulated
     }
 
-    /// The run of a seed, with its clients and faults.
+    /// Creates a simulated cluster that runs the clients and faults in `plan`.
     #[cfg(feature = "console")]
     fn of_plan(spec: &Spec, plan: RunPlan) -> Self {
         let timing = Timing {
@@ -305,7 +307,7 @@ impl Simulated {
         Self { spec, session, clean, shared, handles: Arc::default(), commands, started, tasks }
     }
 
-    /// Makes a host whose node does not run yet.
+    /// Registers a host without starting its node.
     fn make(&mut self, id: NodeId) {
         let clock = self.shared.clock.for_node();
         let place =
@@ -440,7 +442,8 @@ impl Launcher for Simulated {
     fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.shared.clock.stop();
-            // Nothing new is reported until it goes on.
+            // Publish the current state, because the nodes will not report again until the clock
+            // resumes.
             self.shared.lock().publish_all();
         } else {
             self.shared.clock.resume();
@@ -494,7 +497,7 @@ mod tests {
         for line in ["wait leader", "submit SET k v", "wait converged", "crash n2"] {
             done(line).await;
         }
-        // Its log is gone, and nothing on the disk says so.
+        // Erase the node's log in a way that the node cannot detect.
         lock(&shared.inner).world.lose_log(NodeId(2));
         lock(&shared.inner).start(NodeId(2));
         let mut view = session.view.clone();

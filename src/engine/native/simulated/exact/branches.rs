@@ -1,7 +1,8 @@
-//! The runs of one simulation, of which a console sees one: it goes on step by step, goes back, and goes on differently.
+//! Lets the console step through a simulation, rewind it, and switch between the resulting
+//! branches.
 //!
-//! Kept true: a run that somebody leaves stands still and stays; whoever waits for an answer of it hears that it was left.
-//! Not here: what a run is (`run.rs`).
+//! Only the current branch runs, and the others stay frozen. Operations that are pending when the
+//! console switches branches are answered with an error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -25,25 +26,25 @@ use crate::sim::MessageLabel;
 use crate::util::sync::lock;
 use crate::util::units::{clock, counted};
 
-/// How far time moves at once: so long waits what is asked, at most, in milliseconds.
+/// The milliseconds that the simulation advances between checks for console requests.
 const STEP_MS: u64 = 10;
 
-/// How long the thread sleeps while nobody takes what happened.
+/// How long the simulation thread sleeps when the console's event queue is full.
 const FULL: Duration = Duration::from_millis(1);
 
-/// The first branch.
+/// The name of the initial branch.
 const MAIN: &str = "main";
 
-/// So many are kept, besides the one that is seen.
+/// The maximum number of branches that are kept besides the current one.
 const BRANCHES_MAX: usize = 8;
 
-/// How far `step` goes at most, in milliseconds of real time.
+/// The maximum length of a `step`, in milliseconds of real time.
 const QUIET_MS: u64 = 60_000;
 
-/// All branches as texts, the one that is seen first.
+/// The name and replay script of each branch, starting with the current one.
 pub type BranchScripts = Vec<(String, RunScript)>;
 
-/// The console's side.
+/// The channels between the simulation thread and the console.
 pub(super) struct Console {
     pub(super) asked: mpsc::Receiver<Request>,
     pub(super) told: mpsc::Sender<Observation>,
@@ -52,9 +53,9 @@ pub(super) struct Console {
 }
 
 impl Console {
-    /// Hands something on; false: nobody listens any more.
+    /// Sends an event or answer to the console. Returns `false` if the console has exited.
     fn tell(&self, mut observation: Observation) -> bool {
-        // Waiting for another thread must not let time pass here.
+        // Block the thread instead of awaiting, so that virtual time does not advance.
         while let Err(unsent) = self.told.try_send(observation) {
             match unsent {
                 TrySendError::Full(again) => observation = again,
@@ -71,15 +72,15 @@ struct Branch {
     run: Run,
 }
 
-/// See the module.
+/// All branches of a simulation, of which the console shows one.
 pub(super) struct Branches {
     script: RunScript,
     console: Console,
     present: Branch,
-    /// The one that was left last stands last.
+    /// The inactive branches, with the most recently used one last.
     others: Vec<Branch>,
     breakpoint: Option<Breakpoint>,
-    /// Whose answers the console waits for.
+    /// The operations that have not been answered yet.
     waiting: BTreeSet<OperationId>,
     /// The request that is being carried out.
     asking: OperationId,
@@ -94,7 +95,7 @@ impl Branches {
         Self { script, console, present, others, breakpoint: None, waiting, asking: 0, checkpoints }
     }
 
-    /// Does again what the script has, then goes on at the speed of real time, until the console or the cluster ends.
+    /// Replays the script, and then runs in real time until the console exits or the cluster stops.
     pub(super) fn serve(mut self) -> Option<HaltReason> {
         let until = Moment::Real(self.script.live_from_ms());
         let asked = std::mem::take(&mut self.script.asked);
@@ -105,7 +106,7 @@ impl Branches {
         while self.take_requests() && self.go_on() {
             self.show();
             self.checkpoints.keep_up(&self.present.run);
-            // After a while in which it could not keep up, it does not hurry.
+            // If the simulation has fallen behind real time, do not speed up to compensate.
             let (now, step) = (std::time::Instant::now(), Duration::from_millis(STEP_MS));
             due = (due + step).max(now.checked_sub(step).unwrap_or(now));
             std::thread::sleep(due.saturating_duration_since(now));
@@ -113,7 +114,7 @@ impl Branches {
         self.present.run.end()
     }
 
-    /// Does what the console asks for; false: it has gone.
+    /// Handles the console's queued requests. Returns `false` if the console has exited.
     fn take_requests(&mut self) -> bool {
         loop {
             let request = match self.console.asked.try_recv() {
@@ -144,7 +145,8 @@ impl Branches {
         }
     }
 
-    /// Lets the time of one step pass, or less if a breakpoint is reached; false: the cluster has ended.
+    /// Advances the simulation by one step, or until a breakpoint. Returns `false` if the cluster
+    /// has shut down.
     fn go_on(&mut self) -> bool {
         if self.present.run.is_over() && !self.present.run.is_stopped() {
             self.ask(Operation::Stop);
@@ -180,20 +182,20 @@ impl Branches {
         })
     }
 
-    /// Asks for something that belongs to the run, and for whose answer nobody waits.
+    /// Executes an operation and records it in the replay script, discarding its answer.
     fn ask(&mut self, operation: Operation) {
         self.present.run.ask(Request::new(ASKED_AGAIN, operation));
         self.note_scripts();
     }
 
-    /// Tells the console what happened to its view of the run, not in it.
+    /// Shows a message on the console without recording it as an event of the run.
     fn say(&self, what: String) {
         let number = self.present.run.events.back().map_or(0, |last| last.number);
         let event = ClusterEvent { number, at_us: self.present.run.now_us(), what: ClusterEventKind::Clock { what } };
         self.console.tell(Observation::Event(Arc::new(event)));
     }
 
-    /// Hands the newest view on.
+    /// Forwards the latest view to the console.
     fn show(&mut self) {
         let view = &mut self.present.run.session.view;
         if view.has_changed().unwrap_or(false) {
@@ -209,7 +211,8 @@ impl Branches {
             all.map(|branch| (branch.name.clone(), branch.run.script(&self.script))).collect();
     }
 
-    /// Does what is about runs; `None`: it is about what happens in one.
+    /// Executes an operation on branches, steps or breakpoints. Returns `None` for other
+    /// operations.
     fn travel(&mut self, operation: &SimulationOperation) -> Option<Answer> {
         let done = match operation {
             SimulationOperation::Step => Ok(self.step()),
@@ -241,7 +244,7 @@ impl Branches {
         })
     }
 
-    /// Lets time pass until a message arrives or something is told; then the clock stands still.
+    /// Advances until a message is delivered or an event is emitted, and then stops the clock.
     fn step(&mut self) -> String {
         self.present.run.take_arrived();
         if self.present.run.is_stopped() {
@@ -258,7 +261,7 @@ impl Branches {
         }
         self.present.run.ignore_arrivals();
         self.ask(Operation::Stop);
-        // Who steps again at once finds that it stands still.
+        // Let the stop take effect, so that an immediate second step finds the clock stopped.
         self.pass(1);
         let now = clock(self.present.run.now_us());
         if arrived.is_empty() {
@@ -268,7 +271,7 @@ impl Branches {
         }
     }
 
-    /// Puts another run before the console. Nobody gets answers of the one that is left.
+    /// Switches to another branch, and fails the operations that are pending on the old one.
     fn see(&mut self, branch: Branch) {
         let left = std::mem::replace(&mut self.present, branch);
         self.others.push(left);
@@ -286,7 +289,7 @@ impl Branches {
         self.note_scripts();
         let (name, at_us) = (self.present.name.clone(), self.present.run.now_us());
         self.console.tell(Observation::Branch { name, at_us });
-        // The view that is there is shown, whether or not it is new.
+        // Republish the branch's view even if it has not changed.
         self.present.run.session.view.mark_changed();
     }
 
@@ -310,7 +313,7 @@ impl Branches {
         let name = match name {
             Some(name) if is_taken(name) => return Err(format!("branch {name} already exists")),
             Some(name) => name.to_owned(),
-            // One of so many numbers is free.
+            // The range has more numbers than there can be branches, so one name is always free.
             None => (2..=BRANCHES_MAX + 3)
                 .map(|number| format!("branch-{number}"))
                 .find(|name| !is_taken(name))
@@ -342,7 +345,7 @@ impl Branches {
         format!("current branch: {}; other branches: {}", line(&self.present), others.join(", "))
     }
 
-    /// What happened in two runs is the same up to the first difference, number by number.
+    /// Describes the first event at which the current branch and the named branch differ.
     fn compare(&self, name: &str) -> Result<String, String> {
         let (here, there) = (&self.present, &self.others[self.named(name)?]);
         let event = |branch: &Branch, number: usize| {
@@ -375,7 +378,7 @@ impl Branches {
     }
 }
 
-/// What reached whom: `n3's Heartbeat reaches n1 n2 n4 n5`.
+/// Describes delivered messages, for example `n3's Heartbeat reaches n1 n2 n4 n5`.
 fn arrivals(arrived: &[MessageLabel]) -> String {
     let mut receivers: BTreeMap<(NodeId, MessageKind), Vec<String>> = BTreeMap::new();
     for MessageLabel { from, to, kind } in arrived {

@@ -1,9 +1,7 @@
-//! Runs that stand still at earlier moments: whoever goes back begins at the nearest one, and not at the beginning.
+//! Keeps frozen copies of a run at earlier times, so that a rewind need not replay from the start.
 //!
-//! A run cannot be copied, but another one can be brought to the same place. A thread does that while the present one goes on.
-//!
-//! Kept true: a run is only gone on with where all that was asked until then is the same.
-//! Not here: who goes back (`branches.rs`).
+//! A run cannot be cloned, so a background thread builds each checkpoint by replaying the script. A
+//! checkpoint is used only if its operations are a prefix of the script being replayed.
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
@@ -12,19 +10,20 @@ use super::run::{Moment, Run};
 use super::script::{AskedAt, SeedPlan};
 use crate::engine::native::Spec;
 
-/// Cluster time between two of them at first, in microseconds. It doubles when there are too many.
+/// The initial interval between checkpoints, in microseconds of cluster time. It doubles when there
+/// are too many checkpoints.
 const EVERY_US: u64 = 2_000_000;
 
-/// So many stand still at most; each takes less than a megabyte.
+/// The maximum number of checkpoints. Each takes less than a megabyte.
 const PARKED_MAX: usize = 64;
 
-/// See the module.
+/// The frozen runs from which a rewind can resume.
 pub(super) struct Checkpoints {
     spec: Spec,
     drawn: Option<SeedPlan>,
-    /// Each with the cluster time for which it was brought.
+    /// The checkpoints, each with the cluster time that it was built for.
     parked: Vec<(u64, Run)>,
-    /// One that is on its way.
+    /// Receives the checkpoint that a background thread is building.
     coming: Option<Receiver<(u64, Run)>>,
     every_us: u64,
 }
@@ -34,12 +33,13 @@ impl Checkpoints {
         Self { spec, drawn, parked: Vec::new(), coming: None, every_us: EVERY_US }
     }
 
-    /// Takes a run that nobody looks at any more.
+    /// Keeps the run of a discarded branch as a checkpoint.
     pub(super) fn park(&mut self, run: Run) {
         self.parked.push((run.now_us(), run));
     }
 
-    /// A run at this moment, of which the same was asked until then; `None`: no cluster can be started.
+    /// Replays `script` up to `until`, starting from the nearest checkpoint. Returns `None` if a
+    /// new cluster cannot be started.
     pub(super) fn run_at(&mut self, script: &[AskedAt], until: Moment) -> Option<Run> {
         let is_before = |run: &Run| match until {
             Moment::Real(ms) => run.at_ms <= ms,
@@ -57,12 +57,13 @@ impl Checkpoints {
         Some(run)
     }
 
-    /// Lets another one be brought where one is missing, as far as the present run has come.
+    /// Starts building the earliest missing checkpoint of the current run, unless one is being
+    /// built.
     pub(super) fn keep_up(&mut self, present: &Run) {
         match self.coming.as_ref().map(Receiver::try_recv) {
             Some(Err(TryRecvError::Empty)) => return,
             Some(Ok(run)) => self.parked.push(run),
-            // Its thread has ended without one.
+            // No checkpoint is being built, or the thread that was building one has failed.
             Some(Err(TryRecvError::Disconnected)) | None => {}
         }
         self.coming = None;
@@ -82,11 +83,11 @@ impl Checkpoints {
         let thread = std::thread::Builder::new().name("checkpoint".into()).spawn(move || {
             if let Ok(mut run) = Run::start(&spec, drawn.as_ref()) {
                 run.repeat(&asked, Moment::Cluster(at_us), &mut |_| ());
-                // The console may have gone meanwhile.
+                // The console may have exited in the meantime.
                 let _ = brought.send((at_us, run));
             }
         });
-        // Without a thread going back takes longer, and works.
+        // If the thread cannot be spawned, rewinding is slower but still works.
         self.coming = thread.is_ok().then_some(coming);
     }
 }

@@ -1,22 +1,11 @@
-//! A simulated cluster whose whole run can be had again, whose time goes back, and which then goes on differently.
+//! A deterministic simulated cluster that can be replayed, rewound and branched.
 //!
-//! ```text
-//!   console ◄─► Branches ─► Run (seen)      what is asked, and when ─► RunScript ─► a line of text
-//!                   └─────► Run (left) …
-//! ```
+//! A [`RunScript`] records the seed and the timing of every operation. No other input reaches the
+//! cluster, so the same script always produces the same events. Rewinding replays the script up to
+//! the chosen time.
 //!
-//! It has a thread of its own, in which tokio's clock is paused. After each step that thread waits for real time, so a person
-//! sees the cluster as any other. To go back, the run is done again up to that moment.
-//!
-//! | file | what |
-//! | --- | --- |
-//! | `script.rs` | what makes a run, as text |
-//! | `run.rs` | one run |
-//! | `checkpoints.rs` | runs that wait at earlier moments |
-//! | `branches.rs` | the runs of a simulation, and the way from one to another |
-//!
-//! Kept true: equal scripts give equal runs, event by event; nothing else that happens outside reaches the cluster.
-//! Not here: the cluster (`simulated/mod.rs`), who asks (`cli/exact.rs`).
+//! The simulation has its own thread, in which tokio's clock is paused. The thread sleeps after
+//! each step, so that the cluster appears to run in real time.
 
 mod branches;
 mod checkpoints;
@@ -38,7 +27,7 @@ use crate::session::hub::backups::Backups;
 use crate::session::hub::clients::SessionClients;
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 
-/// Operations, and observations, that wait.
+/// The capacity of the queue of console operations.
 const OPERATIONS_MAX: usize = 256;
 const OBSERVATIONS_MAX: usize = 8_192;
 
@@ -46,8 +35,8 @@ fn no_thread(source: std::io::Error) -> ClusterError {
     ClusterError::Io { doing: "starting a thread for", path: "the simulation".into(), source }
 }
 
-/// Starts a run again, or a new one: what the script has was asked at once, and time passes as usual from there on. Gives all
-/// runs as they grow, too. Must be called within a tokio runtime.
+/// Replays `script` at full speed, and then continues in real time. Also returns the scripts of all
+/// branches, which are kept up to date. Must be called within a tokio runtime.
 pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc<Mutex<BranchScripts>>), ClusterError> {
     if script.nodes == 0 || script.nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes: script.nodes, max: NODES_MAX });
@@ -64,7 +53,7 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
         match Run::start(&spec, script.drawn.as_ref()) {
             Ok(run) => {
                 let first = run.session.view.borrow().clone();
-                // The console may have gone already.
+                // The console may have exited already.
                 let _ = ready.send(Ok((first, run.capabilities(), run.session.commands)));
                 Branches::new(spec, script, run, console).serve()
             }
@@ -80,7 +69,7 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     shown.send_replace(first);
     let (clients, backups) = (SessionClients::default(), Backups::default());
     let session = Session { operations, observations, view: seen, capabilities, commands, clients, backups };
-    // A thread that panicked has found a defect.
+    // A panic in the simulation indicates a bug, so report it as a violation.
     let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(HaltReason::Violation)));
     Ok((session, Guard::new(ended), scripts))
 }

@@ -1,7 +1,7 @@
-//! One run: a simulated cluster in a runtime whose clock is paused, which goes on only when it is told to.
+//! Drives one simulated cluster in a runtime whose clock advances only on demand.
 //!
-//! Kept true: what happens depends on the seed, on what was asked, and on when; not on how time was divided meanwhile.
-//! Not here: which run a console sees (`branches.rs`).
+//! The events depend only on the seed, the operations and their times. They do not depend on the
+//! size of the steps in which time advances.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,41 +27,42 @@ use crate::sim::MessageLabel;
 use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 
-/// What happened is taken so often at least: there is room for so much.
+/// Events are drained at least this often during a replay, so that their queue cannot overflow.
 const STEP_MS: u64 = 10;
 
-/// Marks operations that are asked again: nobody waits for their answers.
+/// The first ID used for replayed operations, whose answers are discarded.
 pub(super) const ASKED_AGAIN: OperationId = 1 << 61;
 
-/// Events that are kept to compare runs.
+/// The maximum number of events that are kept for comparing runs.
 const EVENTS_MAX: usize = 20_000;
 
-/// How far a run is to go again.
+/// The time up to which a run is replayed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Moment {
-    /// Real time since its beginning, in milliseconds.
+    /// Milliseconds of real time since the run began.
     Real(u64),
     /// Cluster time in microseconds.
     Cluster(u64),
 }
 
-/// See the module.
+/// One deterministic run of a simulated cluster.
 pub(super) struct Run {
     runtime: Runtime,
     pub(super) session: Session,
     guard: Guard,
     shared: Arc<Shared>,
     began: Instant,
-    /// Real time since it began, in milliseconds.
+    /// Milliseconds of real time since the run began.
     pub(super) at_ms: u64,
     pub(super) asked: Vec<AskedAt>,
-    /// What happened in the cluster, the newest last, and how many before that are forgotten.
+    /// The most recent events of the run, oldest first.
     pub(super) events: VecDeque<Arc<ClusterEvent>>,
     pub(super) forgotten: usize,
 }
 
 impl Run {
-    /// A cluster at its beginning; with `drawn` it has the clients and faults of its seed.
+    /// Starts a new run. If a plan is given, the run includes clients and faults generated from the
+    /// seed.
     pub(super) fn start(spec: &Spec, drawn: Option<&SeedPlan>) -> Result<Self, ClusterError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
         let runtime = runtime.map_err(no_thread)?;
@@ -78,17 +79,16 @@ impl Run {
         Ok(Self { runtime, session, guard, shared, began, at_ms: 0, asked, events, forgotten: 0 })
     }
 
-    /// What a console can do with it.
     pub(super) const fn capabilities(&self) -> Capabilities {
         Capabilities { simulation: crate::model::Can::Yes, ..self.session.capabilities }
     }
 
-    /// Rises when something happens.
+    /// Returns the total number of events so far.
     pub(super) fn told(&self) -> usize {
         self.forgotten + self.events.len()
     }
 
-    /// Cluster time in microseconds.
+    /// Returns the cluster time in microseconds.
     pub(super) fn now_us(&self) -> u64 {
         self.clock().0
     }
@@ -97,17 +97,17 @@ impl Run {
         self.clock().1
     }
 
-    /// Cluster time, and whether it stands still.
+    /// Returns the cluster time, and whether the clock is stopped.
     fn clock(&self) -> (u64, bool) {
-        // Its time is that of the runtime.
+        // Enter the run's runtime, because the cluster clock reads tokio's virtual time.
         let _here = self.runtime.enter();
         let (now, is_stopped) = self.shared.clock.read();
         (now.as_micros(), is_stopped)
     }
 
-    /// Asks the cluster; gives the answer if it is known at once.
+    /// Records and submits a request. Returns the answer if it is available immediately.
     pub(super) fn ask(&mut self, request: Request) -> Option<Answer> {
-        // How a console ends is no part of the run.
+        // `Quit` is not recorded, because a replay should keep running.
         if request.operation != Operation::Quit {
             let (line, within) = (grammar::print(&request.operation), request.within);
             self.asked.push(AskedAt { at_ms: self.at_ms, line, within });
@@ -115,18 +115,19 @@ impl Run {
         if let Operation::Simulation(operation) = request.operation {
             return Some(self.meddle(&operation));
         }
-        // A cluster that has ended says so when it is listened to.
+        // If the cluster has shut down, the next attempt to read its events detects that.
         let _ = self.runtime.block_on(self.session.operations.send(request));
         None
     }
 
-    /// Whether all that was asked of it was asked there too, and nothing else before this moment.
+    /// Returns whether this run has executed exactly the operations that `script` has up to the
+    /// run's current time.
     pub(super) fn is_part_of(&self, script: &[AskedAt]) -> bool {
         let next = script.get(self.asked.len());
         script.starts_with(&self.asked) && next.is_none_or(|next| next.at_ms >= self.at_ms)
     }
 
-    /// Lets time pass; false: the cluster has ended.
+    /// Advances the run to `to_ms`. Returns `false` if the cluster has shut down.
     pub(super) fn pass(&mut self, to_ms: u64, told: &mut dyn FnMut(Observation)) -> bool {
         self.at_ms = to_ms;
         let until = self.began + Duration::from_millis(to_ms);
@@ -142,7 +143,8 @@ impl Run {
                 Ok(Observation::Answered { id, .. }) if id >> 61 == 1 => {}
                 Ok(observation) => {
                     if let Observation::Event(event) = &observation
-                        // Those are about who watches it.
+                        // Clock and forecast events come from the console, so they are not
+                        // compared.
                         && !matches!(event.what, ClusterEventKind::Clock { .. } | ClusterEventKind::Forecast { .. })
                     {
                         self.events.push_back(Arc::clone(event));
@@ -159,7 +161,7 @@ impl Run {
         }
     }
 
-    /// Asks again for what was asked of another run, up to a moment.
+    /// Replays the operations in `script` up to the time `until`.
     pub(super) fn repeat(&mut self, script: &[AskedAt], until: Moment, told: &mut dyn FnMut(Observation)) {
         let mut script = script.iter().zip(ASKED_AGAIN..).peekable();
         loop {
@@ -171,7 +173,7 @@ impl Run {
                 return;
             }
             while let Some((asked, id)) = script.next_if(|(asked, _)| asked.at_ms <= self.at_ms) {
-                // It was read before.
+                // The line was validated when the script was loaded.
                 if let Ok(operation) = grammar::parse(&asked.line) {
                     self.ask(Request { id, operation, within: asked.within });
                 }
@@ -184,7 +186,8 @@ impl Run {
         }
     }
 
-    /// Milliseconds of real time until it is this moment in the cluster. Its clock may stand still until something is asked.
+    /// Returns the milliseconds of real time until cluster time reaches `us`. If the clock is
+    /// stopped, returns one step, because a later operation may resume it.
     fn left_ms(&self, us: u64) -> u64 {
         let (now_us, is_stopped) = self.clock();
         match us.saturating_sub(now_us) {
@@ -196,14 +199,14 @@ impl Run {
         }
     }
 
-    /// The run as a text, up to now.
+    /// Returns a script that replays the run so far.
     pub(super) fn script(&self, like: &RunScript) -> RunScript {
         like.with(self.asked.clone())
     }
 
-    /// Does something to the simulated world itself.
+    /// Applies an operation directly to the simulator.
     fn meddle(&self, operation: &SimulationOperation) -> Answer {
-        // The time of what happens is tokio's.
+        // Run inside the runtime, so that events are stamped with its virtual time.
         self.runtime.block_on(async {
             let mut inner = self.shared.lock();
             let done = match operation {
@@ -255,12 +258,12 @@ impl Run {
         })
     }
 
-    /// Whether the run of a seed has come to its end, without a broken rule.
+    /// Returns whether the seed's plan has finished without a violation.
     pub(super) fn is_over(&self) -> bool {
         lock(&self.shared.inner).world.is_over()
     }
 
-    /// Messages that arrived since this was asked last.
+    /// Returns the messages that were delivered since the previous call.
     pub(super) fn take_arrived(&self) -> Vec<MessageLabel> {
         lock(&self.shared.inner).world.take_arrived()
     }
@@ -269,13 +272,13 @@ impl Run {
         lock(&self.shared.inner).world.ignore_arrivals();
     }
 
-    /// Begins to look for the message of a breakpoint, or ends that.
+    /// Sets or clears the message pattern that triggers a breakpoint.
     pub(super) fn watch_for(&self, breakpoint: Option<Breakpoint>) {
         let pattern = if let Some(Breakpoint::Message(pattern)) = breakpoint { Some(pattern) } else { None };
         lock(&self.shared.inner).world.watch_for(pattern);
     }
 
-    /// Whether this is so now.
+    /// Returns whether the breakpoint's condition currently holds.
     pub(super) fn is_reached(&self, breakpoint: Breakpoint) -> bool {
         let mut inner = lock(&self.shared.inner);
         let nodes: Vec<NodeId> = inner.hosts.keys().copied().collect();
@@ -294,13 +297,13 @@ impl Run {
         }
     }
 
-    /// Hash of all that happened in the simulated world.
+    /// Returns a hash of all simulator events so far.
     #[cfg(test)]
     pub(super) fn fingerprint(&self) -> u64 {
         lock(&self.shared.inner).world.fingerprint()
     }
 
-    /// Ends it; gives the worst trouble of any node.
+    /// Shuts the run down, and returns the most severe reason for which a node halted.
     pub(super) fn end(self) -> Option<HaltReason> {
         let Self { runtime, session, guard, .. } = self;
         drop(session);
@@ -324,7 +327,6 @@ mod tests {
         run.ask(Request::new(ASKED_AGAIN, operation));
     }
 
-    /// Any moment of a run is there again byte for byte, and what follows is too if nothing else is asked.
     #[test]
     fn a_run_that_goes_back_is_what_it_was_then_and_has_the_same_future() {
         for seed in 1..=crate::util::sweep::sweep(1, 4) {
@@ -364,7 +366,7 @@ mod tests {
                 assert_eq!((again.now_us(), again.fingerprint()), (now_us, fingerprint), "seed {seed}, {at_ms} ms");
                 let by_time = checkpoints.run_at(&run.asked, Moment::Cluster(now_us)).expect("it starts");
                 assert_eq!((by_time.at_ms, by_time.fingerprint()), (at_ms, fingerprint), "seed {seed}, {now_us} us");
-                // Goes on with what is left, as if it had never stood still.
+                // Replaying the remaining operations must lead to the same final state.
                 let rest: Vec<_> = run.asked[again.asked.len()..].to_vec();
                 again.repeat(&rest, Moment::Real(end.0), &mut |_| ());
                 assert_eq!((again.at_ms, again.fingerprint()), end, "seed {seed}, from {at_ms} ms");

@@ -1,7 +1,7 @@
-//! What makes a run, as a line of text.
+//! Encodes a simulation run as a line of text, from which it can be replayed.
 //!
-//! Kept true: a text is taken by the release that made it, and by no other: it may do something else with the same seed.
-//! Not here: who carries a run out (`run.rs`).
+//! Only the release that recorded a script accepts it, because another release may behave
+//! differently with the same seed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,20 +14,20 @@ use crate::sim::{Limits, Profile, RunPlan};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
 
-/// Of the encoding below.
+/// The version of the script encoding.
 const FORMAT: u8 = 3;
 
-/// Something that was asked.
+/// A recorded operation and the time at which it was submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct AskedAt {
     /// Milliseconds of real time since the run began.
     pub(super) at_ms: u64,
     pub(super) line: String,
-    /// How long it was allowed to take.
+    /// The operation's timeout.
     pub(super) within: Option<Duration>,
 }
 
-/// Clients and faults that a seed draws, as `raft-tui sim` runs them.
+/// The settings for generating clients and faults from a seed, as `raft-tui sim` does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeedPlan {
     pub profile: Profile,
@@ -40,26 +40,26 @@ impl SeedPlan {
     }
 }
 
-/// What makes a run.
+/// Everything that is needed to replay a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunScript {
     format: u8,
-    /// The release of the program.
+    /// The release that recorded the script.
     program: String,
     pub seed: u64,
     pub nodes: u64,
-    /// Cluster time and real time.
+    /// The initial ratio of cluster time to real time.
     pace: (u32, u32),
-    /// Somebody else is at work in it, too.
+    /// The settings for generated clients and faults, if the run has any.
     pub(super) drawn: Option<SeedPlan>,
-    /// What was asked, the earliest first.
+    /// The user's operations, oldest first.
     pub(super) asked: Vec<AskedAt>,
-    /// Where somebody goes on with it, if not after all that was asked.
+    /// The time at which the replay stops. `None` replays all operations.
     #[serde(skip)]
     from_ms: Option<u64>,
 }
 
-/// Why a text is no script for this program.
+/// An error from parsing a replay script.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RunScriptError {
     #[error("invalid replay string: copy the whole line that `raft-tui sim --screen` printed on exit")]
@@ -69,7 +69,7 @@ pub enum RunScriptError {
 }
 
 impl RunScript {
-    /// A run in which nothing was asked yet.
+    /// Creates a script with no operations.
     #[must_use]
     pub fn new(seed: u64, nodes: u64, pace: Pace) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
@@ -77,14 +77,14 @@ impl RunScript {
         Self { format: FORMAT, program, seed, nodes, pace, drawn: None, asked, from_ms: None }
     }
 
-    /// The run of a seed, with the clients and faults that it draws.
+    /// Creates a script whose clients and faults are generated from the seed.
     #[must_use]
     pub fn of_seed(seed: u64, drawn: SeedPlan, pace: Pace) -> Self {
         let nodes = drawn.plan(seed).nodes;
         Self { drawn: Some(drawn), ..Self::new(seed, nodes, pace) }
     }
 
-    /// The run as it was up to a moment, in real time since its beginning.
+    /// Truncates the script at `at`, measured in real time since the run began.
     #[must_use]
     pub fn until(mut self, at: Duration) -> Self {
         let from_ms = u64::try_from(at.as_millis()).unwrap_or(u64::MAX);
@@ -93,17 +93,17 @@ impl RunScript {
         self
     }
 
-    /// The same cluster, of which this was asked.
+    /// Returns a copy of the script with a different list of operations.
     pub(super) fn with(&self, asked: Vec<AskedAt>) -> Self {
         Self { asked, from_ms: None, ..self.clone() }
     }
 
-    /// From when on a console takes part: after all that is in the script, or at the moment that was chosen.
+    /// Returns the time at which the replay ends and the user takes over.
     pub(super) fn live_from_ms(&self) -> u64 {
         self.from_ms.unwrap_or_else(|| self.asked.last().map_or(0, |asked| asked.at_ms + 1))
     }
 
-    /// How fast cluster time runs at first.
+    /// Returns the initial speed of cluster time.
     #[must_use]
     pub const fn pace(&self) -> Pace {
         Pace { cluster: self.pace.0, real: self.pace.1 }
@@ -112,7 +112,7 @@ impl RunScript {
 
 impl fmt::Display for RunScript {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Numbers and short texts can be encoded.
+        // Encoding cannot fail, because a script contains only numbers and short strings.
         f.write_str(&codec::base64(&codec::encode(self).unwrap_or_default()))
     }
 }
