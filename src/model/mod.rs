@@ -29,6 +29,7 @@ pub mod policy;
 pub mod projection;
 mod recent;
 pub mod refusal;
+pub mod request;
 mod safety;
 pub mod sent;
 pub mod simulation;

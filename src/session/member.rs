@@ -9,20 +9,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Bytes;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::check::revisions::RevisionSample;
-use crate::machine::Translation;
-use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{
-    ConnectionState, Fault, FaultView, FollowDetail, Member, NodeEvent, NodeReply, Precondition, RequestError,
+    ConnectionState, FaultView, FollowDetail, Member, NodeEvent, NodeReply, Precondition, RequestError,
 };
+use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Alarm, Can, Capabilities, Level, LinkState, Links, LogEntry, MemberLabel, NodeReport, OwnReport,
-    PeerContact, RefusalCode, RunState, SentMessage, Surroundings,
+    Access, Alarm, Can, Capabilities, LinkState, LogEntry, MemberLabel, NodeReport, OwnReport, PeerContact,
+    RefusalCode, RunState, SentMessage, Surroundings,
 };
-use crate::raft::{Epoch, Index, MemberChange, NodeId, Role, Term};
+use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
 
 /// The error message for an attempt to change a read-only cluster.
@@ -171,91 +169,37 @@ pub trait NodeHandle: Send + Sync + 'static {
     /// Asks the member to report its current state immediately.
     fn refresh(&self) {}
 
-    fn clients(&self) -> Option<&dyn ServeClients> {
-        None
+    /// Returns the kinds of request that the member supports.
+    fn capabilities(&self) -> MemberCapabilities {
+        MemberCapabilities::NONE
     }
 
-    fn admin(&self) -> Option<&dyn Administer> {
-        None
-    }
-
-    fn faults(&self) -> Option<&dyn InjectFaults> {
-        None
-    }
-
-    fn backups(&self) -> Option<&dyn BackUp> {
-        None
-    }
-
-    fn journal(&self) -> Option<&dyn KeepJournal> {
-        None
+    /// Sends a request once. A native node refuses it if `if_unchanged` no longer holds.
+    fn send(&self, _request: ControlRequest, _if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        unsupported(READ_ONLY)
     }
 }
 
-/// Writing and reading through a member.
-pub trait ServeClients {
-    fn submit(&self, command: Bytes) -> Box<dyn Asked>;
-    fn read(&self, query: Bytes, level: Level) -> Box<dyn Asked>;
-    /// Opens a client session, or submits a command that acts once in it.
-    fn in_session(&self, request: SessionRequest) -> Box<dyn Asked>;
-    /// Translates between text and the bytes of the state machine.
-    fn translate(&self, translation: Translation) -> Box<dyn Asked>;
+/// The kinds of request that a member supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberCapabilities {
+    /// Whether the member serves writes and reads.
+    pub clients: bool,
+    /// Whether the member accepts administrative requests, such as leadership transfers.
+    pub admin: bool,
+    /// Whether faults can be injected through the member.
+    pub faults: bool,
+    /// Whether the member can stream a backup of its state.
+    pub backups: bool,
 }
 
-/// Changing the leader and the members. With a [`Precondition`], the member refuses if it has
-/// changed since.
-pub trait Administer {
-    fn arm(&self, access: Access, duration_ms: u64, reason: String) -> Box<dyn Asked>;
-    fn disarm(&self) -> Box<dyn Asked>;
-    fn transfer(&self, to: Option<NodeId>, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
-    fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Box<dyn Asked>;
-}
-
-/// Injecting and healing faults.
-pub trait InjectFaults {
-    fn inject(&self, fault: Fault, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
-    fn heal(&self, fault: u64) -> Box<dyn Asked>;
-    fn heal_all(&self) -> Box<dyn Asked>;
-    fn heal_links(&self, links: Links) -> Box<dyn Asked>;
-    fn fail_disk(&self, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
-    fn crash(&self, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
-}
-
-/// Reading the whole state in pieces.
-pub trait BackUp {
-    fn begin_backup(&self) -> Box<dyn Asked>;
-    fn read_backup(&self, piece: u64) -> Box<dyn Asked>;
-}
-
-/// Reading what happened before the console connected.
-pub trait KeepJournal {
-    fn read_journal(&self) -> Box<dyn Asked>;
+impl MemberCapabilities {
+    pub const NONE: Self = Self { clients: false, admin: false, faults: false, backups: false };
+    pub const ALL: Self = Self { clients: true, admin: true, faults: true, backups: true };
 }
 
 /// Opens a handle for the member at an address.
 pub type Dial = Arc<dyn Fn(&str) -> Arc<dyn NodeHandle> + Send + Sync>;
-
-/// A call of one of the optional traits, as a value that the hub can queue and repeat.
-#[derive(Clone, Debug)]
-pub(super) enum NodeRequest {
-    Submit { command: Bytes },
-    Read { query: Bytes, level: Level },
-    InSession(SessionRequest),
-    Translate(Translation),
-    Arm { access: Access, duration_ms: u64, reason: String },
-    Disarm,
-    Transfer { to: Option<NodeId> },
-    ChangeMembers { changes: Vec<MemberChange>, decided_on: Index },
-    Fault(Fault),
-    HealFault { fault: u64 },
-    HealAll,
-    HealLinks(Links),
-    FailDisk,
-    Crash,
-    BeginBackup,
-    ReadBackup { piece: u64 },
-    Journal,
-}
 
 /// A reply future for a request that is assumed to have reached the member.
 struct Sent(BoxFuture<'static, Answered>);
@@ -274,59 +218,34 @@ impl Asked for Sent {
     }
 }
 
+/// Wraps a future as a pending reply. If the caller gives up, the outcome is unknown.
 pub fn asked(reply: impl Future<Output = Answered> + Send + 'static) -> Box<dyn Asked> {
     Box::new(Sent(Box::pin(reply)))
 }
 
+/// Returns a reply that succeeds immediately.
 #[must_use]
 pub fn done() -> Box<dyn Asked> {
     asked(ready(Ok(NodeReply::Done(String::new()))))
 }
 
+/// Returns a reply that refuses the request as unsupported.
 #[must_use]
 pub fn unsupported(why: &str) -> Box<dyn Asked> {
     asked(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, why: why.to_owned() })))
 }
 
 impl dyn NodeHandle {
-    /// Sends a request once.
-    pub(super) fn send(&self, request: NodeRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        let asked = match request {
-            NodeRequest::Submit { command } => self.clients().map(|it| it.submit(command)),
-            NodeRequest::Read { query, level } => self.clients().map(|it| it.read(query, level)),
-            NodeRequest::InSession(request) => self.clients().map(|it| it.in_session(request)),
-            NodeRequest::Translate(translation) => self.clients().map(|it| it.translate(translation)),
-            NodeRequest::Arm { access, duration_ms, reason } => {
-                self.admin().map(|it| it.arm(access, duration_ms, reason))
-            }
-            NodeRequest::Disarm => self.admin().map(Administer::disarm),
-            NodeRequest::Transfer { to } => self.admin().map(|it| it.transfer(to, if_unchanged)),
-            NodeRequest::ChangeMembers { changes, decided_on } => {
-                self.admin().map(|it| it.change_members(changes, decided_on))
-            }
-            NodeRequest::Fault(fault) => self.faults().map(|it| it.inject(fault, if_unchanged)),
-            NodeRequest::HealFault { fault } => self.faults().map(|it| it.heal(fault)),
-            NodeRequest::HealAll => self.faults().map(InjectFaults::heal_all),
-            NodeRequest::HealLinks(links) => self.faults().map(|it| it.heal_links(links)),
-            NodeRequest::FailDisk => self.faults().map(|it| it.fail_disk(if_unchanged)),
-            NodeRequest::Crash => self.faults().map(|it| it.crash(if_unchanged)),
-            NodeRequest::BeginBackup => self.backups().map(BackUp::begin_backup),
-            NodeRequest::ReadBackup { piece } => self.backups().map(|it| it.read_backup(piece)),
-            NodeRequest::Journal => self.journal().map(KeepJournal::read_journal),
-        };
-        asked.unwrap_or_else(|| unsupported(READ_ONLY))
-    }
-
     /// Sends a request once, and gives up if no reply arrives in time.
     pub(super) fn ask(
         &self,
-        request: NodeRequest,
+        request: ControlRequest,
         if_unchanged: Option<Precondition>,
         within: Duration,
     ) -> BoxFuture<'static, Answered> {
         let mut asked = self.send(request, if_unchanged);
         Box::pin(async move {
-            match timeout(within, &mut asked).await.ok().or_else(|| asked.give_up()) {
+            match tokio::time::timeout(within, &mut asked).await.ok().or_else(|| asked.give_up()) {
                 Some(answered) => answered,
                 None => asked.await,
             }
@@ -336,13 +255,14 @@ impl dyn NodeHandle {
     /// Disables the session capabilities that this member does not support.
     pub(super) fn restrict(&self, mut capabilities: Capabilities) -> Capabilities {
         const NO: Can = Can::No(READ_ONLY);
-        if self.clients().is_none() {
+        let supported = self.capabilities();
+        if !supported.clients {
             capabilities.clients = NO;
         }
-        if self.admin().is_none() {
+        if !supported.admin {
             (capabilities.admin, capabilities.arm) = (NO, NO);
         }
-        if self.faults().is_none() {
+        if !supported.faults {
             (capabilities.crash, capabilities.links, capabilities.disks) = (NO, NO, NO);
         }
         capabilities

@@ -12,14 +12,14 @@ use super::messages::{
     Compare, DeleteResponse, KeyRange, PutRequest, PutResponse, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse,
 };
-use crate::machine::Translation;
+use crate::engine::polled::operable::EngineApi;
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
-use crate::machine::sessions::SessionRequest;
 use crate::model::Level;
 use crate::model::exchange::RequestError;
+use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition};
-use crate::session::member::{Asked, ServeClients, asked, unsupported};
+use crate::session::member::{Asked, MEMBERS_BY_CTL, READ_ONLY, asked, unsupported};
 
 /// The request timeout. A partitioned etcd leader would hold a request for seven seconds, by which
 /// time there is a new leader.
@@ -108,26 +108,30 @@ impl Api {
         };
         Ok(ClientOutcome::Value { index: Index::ZERO, reply: reply.encode() })
     }
-}
 
-impl ServeClients for Api {
-    fn submit(&self, command: Bytes) -> Box<dyn Asked> {
-        let Ok(command) = KvCommand::decode(&command) else { return unsupported(COMMANDS) };
+    fn submit(&self, command: &[u8]) -> Box<dyn Asked> {
+        let Ok(command) = KvCommand::decode(command) else { return unsupported(COMMANDS) };
         let written = self.clone().write(command);
         asked(async { Ok(written.await?.into()) })
     }
 
-    fn read(&self, query: Bytes, level: Level) -> Box<dyn Asked> {
-        let Ok(query) = KvQuery::decode(&query) else { return unsupported(COMMANDS) };
+    fn read(&self, query: &[u8], level: Level) -> Box<dyn Asked> {
+        let Ok(query) = KvQuery::decode(query) else { return unsupported(COMMANDS) };
         let read = self.clone().query(query, level);
         asked(async { Ok(read.await?.into()) })
     }
+}
 
-    fn in_session(&self, _: SessionRequest) -> Box<dyn Asked> {
-        unsupported("etcd has no client sessions")
-    }
-
-    fn translate(&self, _: Translation) -> Box<dyn Asked> {
-        unsupported(COMMANDS)
+impl EngineApi for Api {
+    fn send(&self, request: ControlRequest) -> Box<dyn Asked> {
+        match request {
+            ControlRequest::Submit { command } => self.submit(&command),
+            ControlRequest::Read { query, level } => self.read(&query, level),
+            ControlRequest::Transfer { to } => self.transfer(to),
+            ControlRequest::InSession(_) => unsupported("etcd has no client sessions"),
+            ControlRequest::Translate(_) => unsupported(COMMANDS),
+            ControlRequest::ChangeMembers { .. } => unsupported(MEMBERS_BY_CTL),
+            _ => unsupported(READ_ONLY),
+        }
     }
 }

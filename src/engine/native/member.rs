@@ -4,21 +4,17 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::machine::Translation;
-use crate::machine::sessions::SessionRequest;
-use crate::model::exchange::{ConnectionState, Fault, FollowDetail, NodeEvent, Precondition};
-use crate::model::{Access, Alarm, AlarmKind, ConnectFailure, Level, Links, NodeReport, RunState};
-use crate::raft::{Index, MemberChange, NodeId, Role, Term};
+use crate::model::exchange::{ConnectionState, FollowDetail, NodeEvent, Precondition};
+use crate::model::{Alarm, AlarmKind, ConnectFailure, NodeReport, RunState};
+use crate::raft::{Role, Term};
 use crate::server::control::client::{Connection, ConnectionSpec, NodeClient, NodeSnapshot, PendingReply};
 use crate::server::control::port::LocalConsole;
 use crate::server::control::protocol::{ControlReply, ControlRequest, NodeState, Welcome};
 use crate::server::control::validate;
 use crate::session::member::{
-    Administer, Answered, Asked, BackUp, Dial, InjectFaults, KeepJournal, MemberIdentity, MemberState, NodeHandle,
-    ServeClients, Sighting,
+    Answered, Asked, Dial, MemberCapabilities, MemberIdentity, MemberState, NodeHandle, Sighting,
 };
 use crate::transport::cluster_id;
 use crate::transport::net::BoxFuture;
@@ -171,102 +167,12 @@ impl NodeHandle for Native {
         self.port.refresh();
     }
 
-    fn clients(&self) -> Option<&dyn ServeClients> {
-        Some(self)
+    fn capabilities(&self) -> MemberCapabilities {
+        MemberCapabilities::ALL
     }
 
-    fn admin(&self) -> Option<&dyn Administer> {
-        Some(self)
-    }
-
-    fn faults(&self) -> Option<&dyn InjectFaults> {
-        Some(self)
-    }
-
-    fn backups(&self) -> Option<&dyn BackUp> {
-        Some(self)
-    }
-
-    fn journal(&self) -> Option<&dyn KeepJournal> {
-        Some(self)
-    }
-}
-
-impl ServeClients for Native {
-    fn submit(&self, command: Bytes) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Submit { command }, None)
-    }
-
-    fn read(&self, query: Bytes, level: Level) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Read { query, level }, None)
-    }
-
-    fn in_session(&self, request: SessionRequest) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::InSession(request), None)
-    }
-
-    fn translate(&self, translation: Translation) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Translate(translation), None)
-    }
-}
-
-impl Administer for Native {
-    fn arm(&self, access: Access, duration_ms: u64, reason: String) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Arm { access, duration_ms, reason }, None)
-    }
-
-    fn disarm(&self) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Disarm, None)
-    }
-
-    fn transfer(&self, to: Option<NodeId>, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Transfer { to }, if_unchanged)
-    }
-
-    fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::ChangeMembers { changes, decided_on }, None)
-    }
-}
-
-impl InjectFaults for Native {
-    fn inject(&self, fault: Fault, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Fault(fault), if_unchanged)
-    }
-
-    fn heal(&self, fault: u64) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::HealFault { fault }, None)
-    }
-
-    fn heal_all(&self) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::HealAll, None)
-    }
-
-    fn heal_links(&self, links: Links) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::HealLinks(links), None)
-    }
-
-    fn fail_disk(&self, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::FailDisk, if_unchanged)
-    }
-
-    fn crash(&self, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Crash, if_unchanged)
-    }
-}
-
-impl BackUp for Native {
-    fn begin_backup(&self) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::BeginBackup, None)
-    }
-
-    fn read_backup(&self, piece: u64) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::ReadBackup { piece }, None)
-    }
-}
-
-impl KeepJournal for Native {
-    fn read_journal(&self) -> Box<dyn Asked> {
-        self.port.send(ControlRequest::Journal, None)
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        self.port.send(request, if_unchanged)
     }
 }
 

@@ -16,15 +16,15 @@ use super::local::{STREAM, SUBJECTS};
 use super::monitor::Monitor;
 use super::read::peer_id;
 use super::source::{Cluster, Server};
+use crate::engine::polled::operable::EngineApi;
 use crate::engine::polled::track::is_older;
-use crate::machine::Translation;
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
-use crate::machine::sessions::SessionRequest;
-use crate::model::exchange::{NodeReply, Precondition, RequestError};
-use crate::model::{Access, Level, RefusalCode};
+use crate::model::RefusalCode;
+use crate::model::exchange::{NodeReply, RequestError};
+use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
-use crate::raft::{Index, LogPosition, MemberChange, NodeId};
-use crate::session::member::{Administer, Asked, ServeClients, asked, done, unsupported};
+use crate::raft::{Index, LogPosition, NodeId};
+use crate::session::member::{Asked, READ_ONLY, asked, unsupported};
 use crate::transport::address;
 use crate::util::codec::from_base64;
 use crate::util::sync::lock;
@@ -36,6 +36,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(12);
 /// The JetStream error code for a subject that has no messages.
 const NO_MESSAGE: u64 = 10_037;
+/// The JetStream error codes for a conditional publish whose condition failed.
 const CONFLICTS: [u64; 2] = [10_071, 10_164];
 const ATTEMPTS: usize = 8;
 const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
@@ -183,26 +184,23 @@ impl Api {
         }
         Err(failed(true, "the leader stepped down, but no other server has taken over"))
     }
-}
 
-fn subject_of(key: &[u8]) -> String {
-    key.iter().fold(format!("{SUBJECTS}.k"), |mut subject, byte| {
-        let _ = write!(subject, "{byte:02x}");
-        subject
-    })
-}
-
-impl ServeClients for Api {
-    fn submit(&self, command: Bytes) -> Box<dyn Asked> {
-        let (Ok(command), true) = (KvCommand::decode(&command), self.cluster.is_own()) else {
+    fn submit(&self, command: &[u8]) -> Box<dyn Asked> {
+        if !self.cluster.is_own() {
+            return unsupported(COMMANDS);
+        }
+        let Ok(command) = KvCommand::decode(command) else {
             return unsupported(COMMANDS);
         };
         let written = self.clone().write(command);
         asked(async { Ok(written.await?.into()) })
     }
 
-    fn read(&self, query: Bytes, _: Level) -> Box<dyn Asked> {
-        let (Ok(KvQuery::Get { key }), true) = (KvQuery::decode(&query), self.cluster.is_own()) else {
+    fn read(&self, query: &[u8]) -> Box<dyn Asked> {
+        if !self.cluster.is_own() {
+            return unsupported(COMMANDS);
+        }
+        let Ok(KvQuery::Get { key }) = KvQuery::decode(query) else {
             return unsupported(COMMANDS);
         };
         let api = self.clone();
@@ -215,25 +213,7 @@ impl ServeClients for Api {
         })
     }
 
-    fn in_session(&self, _: SessionRequest) -> Box<dyn Asked> {
-        unsupported("NATS has no client sessions")
-    }
-
-    fn translate(&self, _: Translation) -> Box<dyn Asked> {
-        unsupported(COMMANDS)
-    }
-}
-
-impl Administer for Api {
-    fn arm(&self, _: Access, _: u64, _: String) -> Box<dyn Asked> {
-        done()
-    }
-
-    fn disarm(&self) -> Box<dyn Asked> {
-        done()
-    }
-
-    fn transfer(&self, to: Option<NodeId>, _: Option<Precondition>) -> Box<dyn Asked> {
+    fn transfer(&self, to: Option<NodeId>) -> Box<dyn Asked> {
         let moved = self.clone().step_down(to.map(|to| to.to_string()));
         asked(async {
             match moved.await {
@@ -244,8 +224,27 @@ impl Administer for Api {
             }
         })
     }
+}
 
-    fn change_members(&self, _: Vec<MemberChange>, _: Index) -> Box<dyn Asked> {
-        unsupported("NATS places replicas itself; use the `nats` command to change them")
+impl EngineApi for Api {
+    fn send(&self, request: ControlRequest) -> Box<dyn Asked> {
+        match request {
+            ControlRequest::Submit { command } => self.submit(&command),
+            ControlRequest::Read { query, .. } => self.read(&query),
+            ControlRequest::Transfer { to } => self.transfer(to),
+            ControlRequest::InSession(_) => unsupported("NATS has no client sessions"),
+            ControlRequest::Translate(_) => unsupported(COMMANDS),
+            ControlRequest::ChangeMembers { .. } => {
+                unsupported("NATS places replicas itself; use the `nats` command to change them")
+            }
+            _ => unsupported(READ_ONLY),
+        }
     }
+}
+
+fn subject_of(key: &[u8]) -> String {
+    key.iter().fold(format!("{SUBJECTS}.k"), |mut subject, byte| {
+        let _ = write!(subject, "{byte:02x}");
+        subject
+    })
 }

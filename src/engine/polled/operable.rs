@@ -3,8 +3,15 @@
 use std::sync::Arc;
 
 use crate::model::Access;
-use crate::model::exchange::NodeEvent;
-use crate::session::member::{Administer, Dial, NodeHandle, ServeClients, Sighting};
+use crate::model::exchange::{NodeEvent, Precondition};
+use crate::model::request::ControlRequest;
+use crate::session::member::{Asked, Dial, MemberCapabilities, NodeHandle, Sighting, done};
+
+/// Translates requests into calls to an external engine's API.
+pub(in crate::engine) trait EngineApi: Send + Sync + 'static {
+    /// Sends a request once, or refuses it if the engine does not support it.
+    fn send(&self, request: ControlRequest) -> Box<dyn Asked>;
+}
 
 struct Operable<Api> {
     polled: Arc<dyn NodeHandle>,
@@ -19,13 +26,13 @@ pub(in crate::engine) fn operable<Api>(
     api: impl Fn(&str) -> Api + Send + Sync + 'static,
 ) -> Dial
 where
-    Api: ServeClients + Administer + Send + Sync + 'static,
+    Api: EngineApi,
 {
     let Some(access) = access.filter(|access| *access > Access::Viewer) else { return dial };
     Arc::new(move |address| Arc::new(Operable { polled: dial(address), api: api(address), access }))
 }
 
-impl<Api: ServeClients + Administer + Send + Sync + 'static> NodeHandle for Operable<Api> {
+impl<Api: EngineApi> NodeHandle for Operable<Api> {
     fn sighting(&self) -> Sighting {
         let mut sighting = self.polled.sighting();
         if let Some(identity) = &mut sighting.identity {
@@ -38,11 +45,15 @@ impl<Api: ServeClients + Administer + Send + Sync + 'static> NodeHandle for Oper
         self.polled.take_events()
     }
 
-    fn clients(&self) -> Option<&dyn ServeClients> {
-        Some(&self.api)
+    fn capabilities(&self) -> MemberCapabilities {
+        MemberCapabilities { clients: true, admin: true, ..MemberCapabilities::NONE }
     }
 
-    fn admin(&self) -> Option<&dyn Administer> {
-        Some(&self.api)
+    fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn Asked> {
+        match request {
+            // External engines have no equivalent of `arm`, so only the session enforces it.
+            ControlRequest::Arm { .. } | ControlRequest::Disarm => done(),
+            request => self.api.send(request),
+        }
     }
 }

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use super::Relay;
 use crate::model::exchange::{Fault, NodeEvent, NodeReply, Precondition};
-use crate::model::{LinkRule, LinkState, Links};
+use crate::model::request::ControlRequest;
+use crate::model::{LinkRule, LinkState};
 use crate::raft::Term;
 use crate::server::control::leases::Leases;
-use crate::session::member::{
-    Administer, Asked, Dial, InjectFaults, NodeHandle, ServeClients, Sighting, asked, done, unsupported,
-};
+use crate::session::member::{Asked, Dial, MemberCapabilities, NodeHandle, Sighting, asked, done, unsupported};
 use crate::util::sync::lock;
 
 const ONLY_CUTS_AND_DELAYS: &str = "the links of this cluster can only be cut or delayed, and not by message type";
@@ -21,6 +20,17 @@ struct Relayed {
 }
 
 impl Relay {
+    /// Activates a link fault. Its lease never expires, because the relay ends with the session.
+    fn inject(&self, fault: &Fault) -> Box<dyn Asked> {
+        if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {
+            return unsupported(ONLY_CUTS_AND_DELAYS);
+        }
+        match self.change(|leases| leases.activate(self.session, "console", fault, 0)) {
+            Ok(_) => done(),
+            Err(error) => asked(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
+        }
+    }
+
     pub(in crate::engine) fn wrap(self: Arc<Self>, dial: Dial) -> Dial {
         Arc::new(move |address| Arc::new(Relayed { member: dial(address), relay: Arc::clone(&self) }))
     }
@@ -45,50 +55,28 @@ impl NodeHandle for Relayed {
         self.member.take_events()
     }
 
-    fn clients(&self) -> Option<&dyn ServeClients> {
-        self.member.clients()
+    fn capabilities(&self) -> MemberCapabilities {
+        MemberCapabilities { faults: true, ..self.member.capabilities() }
     }
 
-    fn admin(&self) -> Option<&dyn Administer> {
-        self.member.admin()
-    }
-
-    fn faults(&self) -> Option<&dyn InjectFaults> {
-        Some(&*self.relay)
-    }
-}
-
-impl InjectFaults for Relay {
-    fn inject(&self, fault: Fault, _: Option<Precondition>) -> Box<dyn Asked> {
-        if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {
-            return unsupported(ONLY_CUTS_AND_DELAYS);
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+        let relay = &self.relay;
+        match request {
+            ControlRequest::Fault(fault) => relay.inject(&fault),
+            ControlRequest::HealFault { fault } => {
+                relay.change(|leases| leases.heal((relay.session, fault)));
+                done()
+            }
+            ControlRequest::HealAll => {
+                relay.change(Leases::heal_all);
+                done()
+            }
+            ControlRequest::HealLinks(links) => {
+                relay.change(|leases| leases.heal_links(links));
+                done()
+            }
+            ControlRequest::FailDisk | ControlRequest::Crash => unsupported(ONLY_CUTS_AND_DELAYS),
+            request => self.member.send(request, if_unchanged),
         }
-        match self.change(|leases| leases.activate(self.session, "console", &fault, 0)) {
-            Ok(_) => done(),
-            Err(error) => asked(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
-        }
-    }
-
-    fn heal(&self, fault: u64) -> Box<dyn Asked> {
-        self.change(|leases| leases.heal((self.session, fault)));
-        done()
-    }
-
-    fn heal_all(&self) -> Box<dyn Asked> {
-        self.change(Leases::heal_all);
-        done()
-    }
-
-    fn heal_links(&self, links: Links) -> Box<dyn Asked> {
-        self.change(|leases| leases.heal_links(links));
-        done()
-    }
-
-    fn fail_disk(&self, _: Option<Precondition>) -> Box<dyn Asked> {
-        unsupported(ONLY_CUTS_AND_DELAYS)
-    }
-
-    fn crash(&self, _: Option<Precondition>) -> Box<dyn Asked> {
-        unsupported(ONLY_CUTS_AND_DELAYS)
     }
 }

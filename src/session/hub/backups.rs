@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use super::clients::Clients;
 use crate::model::exchange::{BackupPart, NodeReply};
+use crate::model::request::ControlRequest;
 use crate::model::{RefusalCode, Refused};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
-use crate::session::member::{Answered, NodeHandle, NodeRequest, READ_ONLY};
+use crate::session::member::{Answered, NodeHandle, READ_ONLY};
 use crate::storage::StorageError;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 
@@ -91,7 +92,7 @@ impl Backups {
         let (node, handle, begun) = begin(clients, &spec).await?;
         let BackupPart::Begun { mut covers, summary } = begun else { return Err(unexpected(node).into()) };
         for piece in 0.. {
-            match part(node, handle.ask(NodeRequest::ReadBackup { piece }, None, spec.within).await)? {
+            match part(node, handle.ask(ControlRequest::ReadBackup { piece }, None, spec.within).await)? {
                 BackupPart::Piece(bytes) => file.write(&bytes)?,
                 BackupPart::End { size_bytes, checksum } => {
                     (covers.size_bytes, covers.checksum) = (size_bytes, checksum);
@@ -141,7 +142,7 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
         let node = spec.via.or_else(|| clients.leader());
         if let Some((node, handle)) = node.and_then(|node| Some((node, clients.node(node)?))) {
             let left = deadline.saturating_duration_since(clock.now());
-            match part(node, handle.ask(NodeRequest::BeginBackup, None, left).await) {
+            match part(node, handle.ask(ControlRequest::BeginBackup, None, left).await) {
                 Ok(begun) => return Ok((node, handle, begun)),
                 Err(refused) if refused.code == RefusalCode::AccessDenied => return Err(refused),
                 Err(refused) => why = refused,

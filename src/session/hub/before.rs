@@ -12,9 +12,10 @@ use tokio::time::Instant;
 use super::{ANSWER_WITHIN, Hub};
 use crate::model::exchange::NodeReply;
 use crate::model::milestones::{JournalEntry, JournalPart, is_milestone};
+use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
-use crate::session::member::{Answered, NodeRequest};
+use crate::session::member::Answered;
 
 /// For this many microseconds after the session starts, journals fill in missed live events.
 const FIRST_US: u64 = 10_000_000;
@@ -47,7 +48,7 @@ impl Hub {
         let due = |node: &NodeId| is_due(node) && self.nodes.greeted(*node).is_some();
         for node in self.nodes.ids().into_iter().filter(due).collect::<Vec<_>>() {
             self.journals.asked.insert(node, None);
-            let answers = self.ask_nodes(vec![(node, NodeRequest::Journal, None)], ANSWER_WITHIN);
+            let answers = self.ask_nodes(vec![(node, ControlRequest::Journal, None)], ANSWER_WITHIN);
             let asked_unix_us = self.clock.unix_us();
             self.journals.under_way += 1;
             self.later(answers, move |hub, answers| {

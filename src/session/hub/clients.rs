@@ -26,12 +26,13 @@ use crate::check::live::Invocation;
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{NodeReply, RequestError};
+use crate::model::request::ControlRequest;
 use crate::model::{Answer, ClientsView, ClusterView, Level, Operation, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
 use crate::session::clock::SessionClock;
-use crate::session::member::{Answered, NodeHandle, NodeRequest};
+use crate::session::member::{Answered, NodeHandle};
 use crate::transport::net::BoxFuture;
 use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
@@ -149,12 +150,12 @@ impl Clients {
 
     /// Returns whether the engine accepts writes and reads.
     fn can_serve(&self) -> bool {
-        lock(&self.shared.nodes).values().next().is_none_or(|node| node.clients().is_some())
+        lock(&self.shared.nodes).values().next().is_none_or(|node| node.capabilities().clients)
     }
 
     /// Returns whether the engine can take backups.
     pub(super) fn can_back_up(&self) -> bool {
-        lock(&self.shared.nodes).values().all(|node| node.backups().is_some())
+        lock(&self.shared.nodes).values().all(|node| node.capabilities().backups)
     }
 
     pub(super) fn clock(&self) -> &dyn SessionClock {
@@ -196,7 +197,7 @@ impl Clients {
                 },
             };
             let Some(numbered) = numbered else {
-                return self.ask(&NodeRequest::Submit { command }, via, began).await;
+                return self.ask(&ControlRequest::Submit { command }, via, began).await;
             };
             let mut answer = self.ask(&numbered.request(command.clone()), None, began).await;
             let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer else {
@@ -247,7 +248,7 @@ impl Clients {
         began: Began,
         ask: impl AsyncFnOnce(Bytes, Began) -> Answer,
     ) -> Answer {
-        let request = match self.ask(&NodeRequest::Translate(typed), via, began).await {
+        let request = match self.ask(&ControlRequest::Translate(typed), via, began).await {
             Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. } => reply,
             // Translation failed, because the text is invalid or no node responded.
             answer => return answer,
@@ -258,7 +259,7 @@ impl Clients {
             ..
         } = &mut answer
         {
-            let described = NodeRequest::Translate(Translation::Reply(reply.clone()));
+            let described = ControlRequest::Translate(Translation::Reply(reply.clone()));
             // If no node can decode the reply, it is shown as raw bytes.
             if let Answer::Client { outcome: ClientOutcome::Value { reply: described, .. }, .. } =
                 self.ask(&described, via, began).await
@@ -285,7 +286,7 @@ impl Clients {
         level: Level,
         within: Option<Duration>,
     ) -> Answer {
-        let read = async |query, began| self.ask(&NodeRequest::Read { query, level }, via, began).await;
+        let read = async |query, began| self.ask(&ControlRequest::Read { query, level }, via, began).await;
         // A local read may be stale, so it is not checked for linearizability.
         let is_judged = level != Level::Local;
         let invoked = is_judged.then(|| lock(&self.shared.judge).invoked(&EncodedCall::Query(query.clone())));
@@ -302,7 +303,7 @@ impl Clients {
     /// Asks the leader to change the membership, provided that the current configuration is still
     /// the one at index `decided_on`.
     pub(super) async fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Answer {
-        self.ask(&NodeRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
+        self.ask(&ControlRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
     }
 
     /// Assigns a sequence number to a command, opening a client session if necessary. Returns
@@ -328,7 +329,7 @@ impl Clients {
             if !matches!(sessions.place(self.now_us()), Place::NotOpen) {
                 continue;
             }
-            match self.ask(&NodeRequest::InSession(SessionRequest::Open), None, began).await {
+            match self.ask(&ControlRequest::InSession(SessionRequest::Open), None, began).await {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
                     sessions.opened(position.index, self.now_us());
                 }
@@ -358,10 +359,11 @@ impl Clients {
     }
 
     /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
-    async fn ask(&self, request: &NodeRequest, via: Option<NodeId>, began: Began) -> Answer {
+    async fn ask(&self, request: &ControlRequest, via: Option<NodeId>, began: Began) -> Answer {
         let (clock, deadline) = (&self.shared.clock, began.deadline);
         let (mut hint, mut last) = (None, None);
-        let is_local = matches!(request, NodeRequest::Read { level: Level::Local, .. } | NodeRequest::Translate(_));
+        let is_local =
+            matches!(request, ControlRequest::Read { level: Level::Local, .. } | ControlRequest::Translate(_));
         let mut standing = RequestState::new(request);
         let answer = |outcome, node| Answer::Client { outcome, node, took_us: self.now_us() - began.at_us };
         loop {
@@ -412,13 +414,13 @@ impl Clients {
         &self,
         node: NodeId,
         handle: &dyn NodeHandle,
-        request: &NodeRequest,
+        request: &ControlRequest,
         may_move: bool,
         before: Option<NodeId>,
         deadline: Deadline,
     ) -> Answered {
         let clock = &self.shared.clock;
-        let is_repeatable = matches!(request, NodeRequest::Read { .. } | NodeRequest::InSession(_));
+        let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let every = clock.to_real(ClusterDuration::from_micros(LOOK_AGAIN_US));
         let silent = |why: String| Err(RequestError { maybe_acted: true, why });
@@ -572,14 +574,14 @@ enum Next {
 }
 
 impl RequestState {
-    fn new(request: &NodeRequest) -> Self {
+    fn new(request: &ControlRequest) -> Self {
         Self {
-            is_read: matches!(request, NodeRequest::Read { .. } | NodeRequest::Translate(_)),
-            is_repeatable: matches!(request, NodeRequest::InSession(_)),
-            is_opening: matches!(request, NodeRequest::InSession(SessionRequest::Open)),
+            is_read: matches!(request, ControlRequest::Read { .. } | ControlRequest::Translate(_)),
+            is_repeatable: matches!(request, ControlRequest::InSession(_)),
+            is_opening: matches!(request, ControlRequest::InSession(SessionRequest::Open)),
             told_by: match request {
-                NodeRequest::InSession(SessionRequest::Open) => Some(RefusalCode::Unsupported),
-                NodeRequest::Translate(_) => Some(RefusalCode::Invalid),
+                ControlRequest::InSession(SessionRequest::Open) => Some(RefusalCode::Unsupported),
+                ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
             why: "no leader was found in time; check the nodes with `status`".into(),

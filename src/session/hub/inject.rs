@@ -12,12 +12,13 @@ use super::operations::{Answers, Ask, Begun, Progress, refusals, together};
 use super::targets::Sides;
 use super::{ANSWER_WITHIN, FaultsLast, Hub};
 use crate::model::exchange::NodeReply;
+use crate::model::request::ControlRequest;
 use crate::model::{
     ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused,
     STALLED_US, StoredFile, Target, grammar, impact,
 };
 use crate::raft::{NodeId, format_node_ids};
-use crate::session::member::{Answered, MemberState, NodeRequest};
+use crate::session::member::{Answered, MemberState};
 use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::units::exact_duration;
@@ -65,7 +66,7 @@ impl Hub {
         for (node, fault) in self.own.due(&live, now) {
             let number = fault.number;
             let Some(epoch) = live.get(&node).copied() else { continue };
-            let asked = self.ask_nodes(vec![(node, NodeRequest::Fault(fault), None)], ANSWER_WITHIN);
+            let asked = self.ask_nodes(vec![(node, ControlRequest::Fault(fault), None)], ANSWER_WITHIN);
             self.later(asked, move |hub, answers| {
                 let (taken, now) = (refusals(&answers).is_empty(), hub.clock.now());
                 if let Some(fault) = hub.own.get(number) {
@@ -189,7 +190,7 @@ impl Hub {
         self.launcher.expect_halt(&nodes);
         let done = format!("the next disk write on {} will fail", format_node_ids(&nodes));
         let preconditions = self.preconditions(target, &nodes);
-        let asks = nodes.iter().map(|node| (*node, NodeRequest::FailDisk, preconditions.get(node).copied()));
+        let asks = nodes.iter().map(|node| (*node, ControlRequest::FailDisk, preconditions.get(node).copied()));
         self.ask_and_answer(id, asks.collect(), done);
         Ok(Progress::Later)
     }
@@ -263,7 +264,7 @@ impl Hub {
         let now = self.clock.now();
         let number = self.own.add(spec, ttl, now);
         let Some(fault) = self.own.get(number) else { return Ok(Progress::Later) };
-        let request = NodeRequest::Fault(fault.request(now));
+        let request = ControlRequest::Fault(fault.request(now));
         let asks = there.into_iter().map(|node| (node, request.clone(), preconditions.get(&node).copied()));
         let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {
@@ -332,7 +333,7 @@ impl Hub {
     pub(super) fn heal_own(&mut self, numbers: &[u64]) -> impl Future<Output = Answers> + Send + use<> {
         let faults: Vec<_> = numbers.iter().filter_map(|number| self.own.remove(*number)).collect();
         let asks = faults.iter().flat_map(|fault| {
-            let request = NodeRequest::HealFault { fault: fault.number };
+            let request = ControlRequest::HealFault { fault: fault.number };
             fault.nodes.iter().map(move |node| (*node, request.clone(), None))
         });
         self.ask_nodes(self.heal_crashed(asks.collect()), ANSWER_WITHIN)
@@ -350,7 +351,7 @@ impl Hub {
 
     pub(super) fn heal(&mut self, id: OperationId) {
         self.own.all.clear();
-        let asks = self.members().ids().iter().map(|node| (*node, NodeRequest::HealAll, None)).collect();
+        let asks = self.members().ids().iter().map(|node| (*node, ControlRequest::HealAll, None)).collect();
         let asked = self.ask_nodes(self.heal_crashed(asks), ANSWER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {
             let refused = refusals(&answers);
@@ -370,7 +371,7 @@ impl Hub {
     pub(super) fn heal_links(&mut self, id: OperationId, links: Links) -> Begun {
         let members = self.members();
         members.known_links(links)?;
-        let asks = members.ids().iter().map(|node| (*node, NodeRequest::HealLinks(links), None)).collect();
+        let asks = members.ids().iter().map(|node| (*node, ControlRequest::HealLinks(links), None)).collect();
         let now = self.clock.now();
         let changed = self.own.thin_links(None, now, |from, to, _| links.covers(from, to));
         Ok(self.apply(id, asks, changed, format!("{links} is healed")))
@@ -380,11 +381,11 @@ impl Hub {
     /// operation with `done` when all nodes have confirmed.
     fn apply(&mut self, id: OperationId, first: Vec<Ask>, changed: Changed, done: String) -> Progress {
         let is_there = |node: NodeId| self.nodes.live(node).is_some();
-        let heal = changed.heal.into_iter().map(|(node, fault)| (node, NodeRequest::HealFault { fault }, None));
+        let heal = changed.heal.into_iter().map(|(node, fault)| (node, ControlRequest::HealFault { fault }, None));
         let mut heal = self.heal_crashed(first.into_iter().chain(heal).collect());
         heal.retain(|(node, ..)| is_there(*node));
         let put = changed.put.into_iter().filter(|(node, _)| is_there(*node));
-        let put: Vec<Ask> = put.map(|(node, fault)| (node, NodeRequest::Fault(fault), None)).collect();
+        let put: Vec<Ask> = put.map(|(node, fault)| (node, ControlRequest::Fault(fault), None)).collect();
         if heal.is_empty() && put.is_empty() {
             return Progress::Done(done);
         }

@@ -39,11 +39,11 @@ use tokio::time::Instant;
 
 use super::clock::SessionClock;
 use super::launcher::Launcher;
-use super::member::NodeRequest;
 use super::{Guard, Session};
 use crate::insight::{self, Findings, History, Scorekeeper};
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::FollowDetail;
+use crate::model::request::ControlRequest;
 use crate::model::{
     Access, ActiveFault, Answer, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, EngineInfo, NodeView,
     Observation, OperationId, Request, RunState, SafetyRule, SafetyView, SessionMode, SessionView, Topic,
@@ -312,12 +312,12 @@ impl Hub {
             self.launcher.set_stopped(false);
             let own: Vec<_> = std::mem::take(&mut self.own.all);
             let heal = |fault: &faults::OwnFault| {
-                let request = NodeRequest::HealFault { fault: fault.number };
+                let request = ControlRequest::HealFault { fault: fault.number };
                 fault.nodes.iter().map(|node| (*node, request.clone(), None)).collect::<Vec<_>>()
             };
             let mut asks: Vec<_> = own.iter().flat_map(heal).collect();
             if self.armed.is_some() {
-                asks.extend(self.nodes.ids().into_iter().map(|node| (node, NodeRequest::Disarm, None)));
+                asks.extend(self.nodes.ids().into_iter().map(|node| (node, ControlRequest::Disarm, None)));
             }
             if !asks.is_empty() {
                 self.ask_nodes(asks, HEAL_WITHIN).await;
@@ -491,12 +491,12 @@ impl Hub {
         }
         let own = self.capabilities.is_own;
         let request = match &self.armed {
-            _ if own => NodeRequest::Arm {
+            _ if own => ControlRequest::Arm {
                 access: Access::Chaos,
                 duration_ms: OWN_ARM.as_millis() as u64,
                 reason: "the console's own cluster".into(),
             },
-            Some(armed) => NodeRequest::Arm {
+            Some(armed) => ControlRequest::Arm {
                 access: armed.access,
                 duration_ms: (armed.until.saturating_duration_since(now).as_millis() as u64).max(1),
                 reason: armed.reason.clone(),

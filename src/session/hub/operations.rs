@@ -4,6 +4,7 @@
 //! operation is answered when it has taken effect, and not when it starts.
 
 use crate::insight;
+use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::util::mutants::mutant;
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ use crate::model::{
     Request, RunState, Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
-use crate::session::member::{Answered, NodeRequest};
+use crate::session::member::Answered;
 use crate::util::text::Untrusted;
 use crate::util::units;
 
@@ -55,7 +56,7 @@ pub(super) type Begun = Result<Progress, Refused>;
 pub(super) type Answers = Vec<(NodeId, Answered)>;
 
 /// A request, with its target node and an optional precondition on that node's state.
-pub(super) type Ask = (NodeId, NodeRequest, Option<Precondition>);
+pub(super) type Ask = (NodeId, ControlRequest, Option<Precondition>);
 
 /// A crash, restart or leadership transfer that has not completed yet.
 pub(super) struct Pending {
@@ -366,7 +367,7 @@ impl Hub {
             self.publish();
             return Ok(Progress::Later);
         }
-        let asks = asked.iter().map(|node| (*node, NodeRequest::Crash, preconditions.get(node).copied()));
+        let asks = asked.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
         let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
         self.later(asked, move |hub, answers| {
             // A node may crash before it can send its reply.
@@ -520,7 +521,7 @@ impl Hub {
             .members()
             .targets(Target::Leader)?
             .into_iter()
-            .map(|leader| (leader, NodeRequest::Transfer { to }, self.nodes.precondition(leader)))
+            .map(|leader| (leader, ControlRequest::Transfer { to }, self.nodes.precondition(leader)))
             .collect();
         let asked = self.ask_nodes(asks, TRANSFER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {
@@ -589,7 +590,7 @@ impl Hub {
             let why = format!("this console has only {has} access: attach with a token for {access}");
             return Err(Refused::new(RefusalCode::AccessDenied, why));
         }
-        let request = NodeRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
+        let request = ControlRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
         let asks = self.nodes.ids().into_iter().map(|node| (node, request.clone(), None)).collect();
         let asked = self.ask_first_nodes(asks);
         self.later(asked, move |hub, answers: Answers| {
@@ -628,7 +629,7 @@ impl Hub {
         self.armed_nodes.clear();
         let numbers: Vec<_> = self.own.all.iter().map(|fault| fault.number).collect();
         let healed = self.heal_own(&numbers);
-        let asks = self.nodes.ids().into_iter().map(|node| (node, NodeRequest::Disarm, None)).collect();
+        let asks = self.nodes.ids().into_iter().map(|node| (node, ControlRequest::Disarm, None)).collect();
         let disarmed = self.ask_nodes(asks, ANSWER_WITHIN);
         let both = async move { (healed.await, disarmed.await) };
         self.later(both, move |hub, _| {

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
+use crate::model::request::ControlRequest;
 use crate::raft::Index;
-use crate::session::member::NodeRequest;
 use crate::util::queue_map::QueueMap;
 use crate::util::sync::lock;
 
@@ -114,8 +114,8 @@ impl ClientSessions {
 
 impl Numbered {
     /// Returns the request to send on every attempt of the command.
-    pub(super) fn request(&self, command: Bytes) -> NodeRequest {
-        NodeRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
+    pub(super) fn request(&self, command: Bytes) -> ControlRequest {
+        ControlRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
     }
 }
 

@@ -324,7 +324,7 @@ fn pure_rooms_know_no_clock_disk_or_chance() {
 #[test]
 fn what_shows_a_cluster_names_no_engine_and_no_wire_protocol() {
     const NEUTRAL: &[&str] = &["session/", "insight/", "drill/", "tui/"];
-    const WIRE: &[&str] = &["protocol", "ControlRequest", "NodeState", "Welcome", "Connection", "FromNode", "ToNode"];
+    const WIRE: &[&str] = &["protocol", "NodeState", "Welcome", "Connection", "FromNode", "ToNode"];
     judge(
         |name| is_below(name, NEUTRAL),
         |_, line| {

@@ -20,10 +20,10 @@ use tokio::time::{Instant, sleep};
 use super::api::Api;
 use super::messages::Member;
 use crate::engine::kind::EngineOptions;
-use crate::model::exchange::{NodeReply, Precondition, RequestError};
-use crate::model::{Access, RefusalCode};
-use crate::raft::{Index, MemberChange, NodeId};
-use crate::session::member::{Administer, Asked, MEMBERS_BY_CTL, asked, done, unsupported};
+use crate::model::RefusalCode;
+use crate::model::exchange::{NodeReply, RequestError};
+use crate::raft::NodeId;
+use crate::session::member::{Asked, asked};
 use endpoints::Endpoints;
 use plan::Step;
 pub use plan::{EtcdPlan, PlannedStep};
@@ -176,16 +176,9 @@ fn is_temporary(refusal: &str) -> bool {
     ["unhealthy cluster", "in sync"].iter().any(|part| refusal.contains(part))
 }
 
-impl Administer for Api {
-    fn arm(&self, _: Access, _: u64, _: String) -> Box<dyn Asked> {
-        done()
-    }
-
-    fn disarm(&self) -> Box<dyn Asked> {
-        done()
-    }
-
-    fn transfer(&self, to: Option<NodeId>, _: Option<Precondition>) -> Box<dyn Asked> {
+impl Api {
+    /// Plans and executes a leadership transfer.
+    pub(super) fn transfer(&self, to: Option<NodeId>) -> Box<dyn Asked> {
         let options = self.member.cluster.options.clone();
         let moved = async move {
             let (mut operator, plan) =
@@ -201,9 +194,5 @@ impl Administer for Api {
                 Err(error) => Err(RequestError { maybe_acted: true, why: error.to_string() }),
             }
         })
-    }
-
-    fn change_members(&self, _: Vec<MemberChange>, _: Index) -> Box<dyn Asked> {
-        unsupported(MEMBERS_BY_CTL)
     }
 }
