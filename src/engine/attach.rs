@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::native::member;
 use crate::machine::CommandSet;
-use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting};
+use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, Pace};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::FollowDetail;
@@ -148,6 +148,9 @@ impl AttachSpec {
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
             mask_values: self.mask_values,
+            engine: Arc::new(self.engine.as_ref().map_or_else(EngineInfo::native, |engine| engine.info.clone())),
+            commands: self.commands,
+            outlives_session: true,
         };
         (self.engine.as_ref().map_or(dial, |engine| (engine.connect)()), hub)
     }
@@ -166,9 +169,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
         "Check that a node is running there, and that this is its control address. For etcd, use \
          etcd://HOST:PORT"
     };
-    let engine = spec.engine.map_or_else(EngineInfo::native, |engine| engine.info);
-    let launcher =
-        Elsewhere { engine, dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1), commands: spec.commands };
+    let launcher = Elsewhere { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
     hub.reached().await.map_err(|error| match error {
@@ -181,12 +182,11 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     Ok(hub.serve())
 }
 
+/// The launcher of a cluster that the console did not start.
 struct Elsewhere {
-    engine: EngineInfo,
     dial: Dial,
     addresses: Vec<String>,
     clock: ClusterClock,
-    commands: Option<&'static dyn CommandSet>,
 }
 
 impl Launcher for Elsewhere {
@@ -195,15 +195,13 @@ impl Launcher for Elsewhere {
     }
 
     fn origin(&self) -> Origin {
-        Origin { name: String::new(), hosting: Hosting::Attached, seed: 0, data_dir: self.addresses.join(", ") }
-    }
-
-    fn engine(&self) -> EngineInfo {
-        self.engine.clone()
-    }
-
-    fn commands(&self) -> Option<&'static dyn CommandSet> {
-        self.commands
+        Origin {
+            name: String::new(),
+            hosting: Hosting::Attached,
+            seed: 0,
+            data_dir: self.addresses.join(", "),
+            pace: Pace::REAL,
+        }
     }
 
     fn clock(&self) -> Arc<dyn SessionClock> {
@@ -218,7 +216,7 @@ impl Launcher for Elsewhere {
         self.addresses.clone()
     }
 
-    fn end(&mut self) -> BoxFuture<'_, String> {
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
         Box::pin(std::future::ready("detached from the cluster; faults injected by this console are healed".to_owned()))
     }
 }

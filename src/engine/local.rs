@@ -6,11 +6,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
@@ -18,11 +17,13 @@ use tokio::task::JoinSet;
 use crate::engine::attach::{self, AttachSpec, ForeignEngine};
 use crate::engine::kind::EngineOptions;
 use crate::engine::relay::Relay;
-use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, RunState};
+use crate::engine::supervisor::Supervisor;
+use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState};
+use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::session::clock::SessionClock;
-use crate::session::hub::Hub;
-use crate::session::launcher::{ALL_ENDED, Launcher, Origin};
+use crate::session::hub::{Hub, HubSpec};
+use crate::session::launcher::{ALL_ENDED, Launcher, Origin, ProcessControl, ProcessStatus};
 use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, Session};
 use crate::transport::clock::ClusterClock;
@@ -122,7 +123,7 @@ struct Process {
     spare: Port,
     /// The address of the member's relay.
     advertised: SocketAddr,
-    child: Option<Child>,
+
     /// The time at which the process was last started or resumed.
     started: Instant,
     /// The run state of a process that is paused or has exited, or `None` while it runs.
@@ -134,6 +135,7 @@ struct LocalCluster {
     info: EngineInfo,
     spec: LocalSpec,
     processes: BTreeMap<NodeId, Process>,
+    supervisor: Supervisor,
     relay: Arc<Relay>,
     dial: Dial,
     clock: ClusterClock,
@@ -185,10 +187,7 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
         let (client, peer, listener) = (Port::reserve()?, Port::reserve()?, Port::bind()?.listen(128)?);
         let (spare, advertised) = (Port::reserve()?, listener.local_addr()?);
         listeners.push((listener, *id, peer.address));
-        processes.insert(
-            *id,
-            Process { client, peer, spare, advertised, child: None, started: Instant::now(), state: None },
-        );
+        processes.insert(*id, Process { client, peer, spare, advertised, started: Instant::now(), state: None });
     }
     let addresses: Vec<_> = processes.values().map(|process| process.client.address.to_string()).collect();
     let options = EngineOptions {
@@ -224,17 +223,18 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
             .tempdir_in(durable::temp_dir())?,
         spec,
         processes,
+        supervisor: Supervisor::default(),
         relay,
     };
     for id in ids {
         cluster.restart(id, None);
     }
-    let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
+    let (session, guard) = Hub::new(HubSpec { outlives_session: false, ..hub }, Box::new(cluster)).serve();
     Ok((session, guard, addresses))
 }
 
 impl LocalCluster {
-    fn spawn(&self, id: NodeId, process: &Process) -> io::Result<Child> {
+    fn command(&self, id: NodeId, process: &Process) -> io::Result<Command> {
         let member = LocalMember {
             id,
             polled: process.client.address,
@@ -246,7 +246,8 @@ impl LocalCluster {
         let log = File::create(member.data.with_extension("log"))?;
         let mut command = self.spec.command();
         self.server.configure(&mut command, &self.spec, &member)?;
-        command.process_group(self.group.id()).stdout(Stdio::null()).stderr(log).spawn()
+        command.process_group(self.group.id()).stdout(Stdio::null()).stderr(log);
+        Ok(command)
     }
 }
 
@@ -257,11 +258,13 @@ impl Launcher for LocalCluster {
 
     fn origin(&self) -> Origin {
         let data_dir = format!("{} (removed on exit)", self.directory.path().display());
-        Origin { name: self.info.name.clone(), hosting: Hosting::Processes, seed: self.spec.seed, data_dir }
-    }
-
-    fn engine(&self) -> EngineInfo {
-        self.info.clone()
+        Origin {
+            name: self.info.name.clone(),
+            hosting: Hosting::Processes,
+            seed: self.spec.seed,
+            data_dir,
+            pace: Pace::REAL,
+        }
     }
 
     fn clock(&self) -> Arc<dyn SessionClock> {
@@ -276,22 +279,29 @@ impl Launcher for LocalCluster {
         self.processes.values().map(|process| process.client.address.to_string()).collect()
     }
 
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
+        for node in self.nodes() {
+            self.kill(node);
+        }
+        Box::pin(std::future::ready(ALL_ENDED.to_owned()))
+    }
+
+    fn process_status(&self) -> Option<&dyn ProcessStatus> {
+        Some(self)
+    }
+
+    fn process_control(&mut self) -> Option<&mut dyn ProcessControl> {
+        Some(self)
+    }
+}
+
+impl ProcessStatus for LocalCluster {
     fn nodes(&self) -> Vec<NodeId> {
         self.processes.keys().copied().collect()
     }
 
-    fn poll(&mut self) -> Vec<(NodeId, String)> {
-        let ended = self.processes.iter_mut().filter_map(|(id, process)| {
-            let status = process.child.as_mut()?.try_wait().ok()??;
-            let log = std::fs::read(self.directory.path().join(format!("{id}.log"))).unwrap_or_default();
-            let last =
-                log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
-            let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
-            (process.child, process.state) =
-                (None, Some(RunState::Halted { why: format!("{} exited with {status}{last}", self.info.name) }));
-            Some((*id, String::new()))
-        });
-        ended.collect()
+    fn is_alive(&self, node: NodeId) -> bool {
+        self.supervisor.is_alive(node)
     }
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
@@ -306,52 +316,56 @@ impl Launcher for LocalCluster {
         process.state.clone().or_else(|| (!has_answered).then_some(RunState::Starting))
     }
 
-    fn is_alive(&self, node: NodeId) -> bool {
-        self.processes.get(&node).is_some_and(|process| process.child.is_some())
+    fn worst(&self) -> Option<HaltReason> {
+        None
+    }
+}
+
+impl ProcessControl for LocalCluster {
+    fn poll(&mut self) -> Vec<(NodeId, String)> {
+        let ended = self.supervisor.reap().into_iter().filter_map(|(id, status)| {
+            let status = status?;
+            let log = std::fs::read(self.directory.path().join(format!("{id}.log"))).unwrap_or_default();
+            let last =
+                log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
+            let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
+            let why = format!("{} exited with {status}{last}", self.info.name);
+            self.processes.get_mut(&id)?.state = Some(RunState::Halted { why });
+            Some((id, String::new()))
+        });
+        ended.collect()
     }
 
-    fn kill(&mut self, node: NodeId) -> bool {
-        if let Some(process) = self.processes.get_mut(&node)
-            && let Some(mut child) = process.child.take()
+    fn kill(&mut self, node: NodeId) {
+        if self.supervisor.kill_and_wait(node)
+            && let Some(process) = self.processes.get_mut(&node)
         {
-            // It may have ended just now.
-            let _ = child.kill().and_then(|()| child.wait());
             process.state = Some(RunState::Crashed { at_us: self.clock.now().as_micros() });
         }
-        true
     }
 
     fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
-        let spawned =
-            self.processes.get(&node).filter(|it| it.child.is_none()).map(|process| self.spawn(node, process));
-        match spawned.zip(self.processes.get_mut(&node)) {
-            Some((Ok(child), process)) => {
-                self.relay.set_process(node, child.id());
-                (process.child, process.started, process.state) = (Some(child), Instant::now(), None);
+        let Some(process) = self.processes.get(&node).filter(|_| !self.is_alive(node)) else { return };
+        let spawned = self.command(node, process).and_then(|mut command| self.supervisor.spawn(node, &mut command));
+        let Some(process) = self.processes.get_mut(&node) else { return };
+        match spawned {
+            Ok(pid) => {
+                self.relay.set_process(node, pid);
+                process.started = Instant::now();
+                process.state = None;
             }
-            Some((Err(error), process)) => {
+            Err(error) => {
                 process.state = Some(RunState::Halted { why: format!("cannot start {}: {error}", self.info.name) });
             }
-            None => {}
         }
     }
 
     fn pause(&mut self, node: NodeId, pause: bool) {
-        if let Some(Process { child: Some(child), state, started, .. }) = self.processes.get_mut(&node)
-            && kill_process(Pid::from_child(child), if pause { Signal::STOP } else { Signal::CONT }).is_ok()
+        if self.supervisor.set_paused(node, pause)
+            && let Some(process) = self.processes.get_mut(&node)
         {
-            (*state, *started) = (pause.then_some(RunState::Paused), Instant::now());
+            process.state = pause.then_some(RunState::Paused);
+            process.started = Instant::now();
         }
-    }
-
-    fn outlives_session(&self) -> bool {
-        false
-    }
-
-    fn end(&mut self) -> BoxFuture<'_, String> {
-        for node in self.nodes() {
-            self.kill(node);
-        }
-        Box::pin(std::future::ready(ALL_ENDED.to_owned()))
     }
 }

@@ -16,6 +16,7 @@ pub mod nomad;
 pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
+mod supervisor;
 #[cfg(feature = "engines")]
 pub mod vault;
 

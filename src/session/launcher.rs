@@ -1,145 +1,139 @@
-//! What only the parent of a node can do to it: kill, restart and pause it, or stop its clock.
+//! Defines [`Launcher`], which connects a session to a cluster and may control its processes.
 //!
-//! The hub asks a [`Launcher`] without knowing which one it is; its capabilities say what it cannot
-//! do. A node runs at most once at a time, and starts again only after it has closed its store.
+//! A launcher that has started the nodes itself can also implement the optional control traits. The
+//! hub checks the launcher's capabilities before it uses one of them for an operation.
 
 use std::sync::Arc;
 
 use super::clock::SessionClock;
 use super::member::Dial;
-use crate::machine::CommandSet;
-use crate::model::{Can, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState, StoredFile};
+use crate::model::{Capabilities, Hosting, NodeView, Pace, RunState, StoredFile};
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::net::BoxFuture;
 
-/// The answer when nodes end with their session.
+/// The message for the user after the nodes have been shut down together with the session.
 pub(crate) const ALL_ENDED: &str = "all nodes have stopped, all stores are closed";
 
-/// What is shown of a cluster and its nodes do not tell.
+/// Details of a cluster that its nodes do not report.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// Its name, until a node tells it.
+    /// The cluster name to show until a node reports one.
     pub name: String,
-    /// Where the nodes run.
     pub hosting: Hosting,
-    /// The seed of this run; 0 where it has none.
+    /// The random seed of the run, or 0 if there is none.
     pub seed: u64,
-    /// Where its data is, and whether it stays.
+    /// The location of the cluster's data, formatted for display.
     pub data_dir: String,
+    /// The current speed of cluster time.
+    pub pace: Pace,
 }
 
-/// Starts nodes and ends them. What has a default is for launchers that can do it; the hub asks the
-/// capabilities first.
+/// Provides a session with its clock and its connections to the nodes.
 pub trait Launcher: Send + 'static {
-    /// What can be done.
+    /// Returns the operations that this kind of cluster supports.
     fn capabilities(&self) -> Capabilities;
 
-    /// What is shown of the cluster.
     fn origin(&self) -> Origin;
 
-    /// The Raft implementation that the nodes run.
-    fn engine(&self) -> EngineInfo {
-        EngineInfo::native()
-    }
-
-    /// Whether nobody else can reach the cluster.
-    fn has_all_clients(&self) -> bool {
-        self.origin().hosting == Hosting::InProcess
-    }
-
-    /// The commands of the machine that its nodes run. `None`: the nodes tell its name.
-    fn commands(&self) -> Option<&'static dyn CommandSet> {
-        None
-    }
-
-    /// The clocks by which the session lives.
     fn clock(&self) -> Arc<dyn SessionClock>;
 
-    /// How fast cluster time runs.
-    fn pace(&self) -> Pace {
-        Pace::REAL
-    }
-
-    /// Opens the way to nodes.
+    /// Returns a function that connects to a node by its address.
     fn dial(&self) -> Dial;
 
-    /// Addresses of some nodes; the others are found from them.
+    /// Returns the addresses of some nodes, from which the others are discovered.
     fn addresses(&self) -> Vec<String>;
 
-    /// The nodes that it starts and ends.
-    fn nodes(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
+    /// Stops the nodes that should not outlive the session, and returns a message for the user.
+    fn shutdown(&mut self) -> BoxFuture<'_, String>;
 
-    /// Which nodes have ended since this was asked last, with a sentence where nobody asked for it.
-    fn poll(&mut self) -> Vec<(NodeId, String)> {
-        Vec::new()
-    }
-
-    /// What it knows of a node beyond what the node reports.
-    fn run_state(&self, _view: &NodeView) -> Option<RunState> {
+    fn process_status(&self) -> Option<&dyn ProcessStatus> {
         None
     }
 
-    /// Whether the node has not ended yet, also where it was told to.
-    fn is_alive(&self, _node: NodeId) -> bool {
-        false
-    }
-
-    /// Ends a node as if its process were killed. False: the node must be asked to do that itself.
-    fn kill(&mut self, _node: NodeId) -> bool {
-        false
-    }
-
-    /// Flips a byte in a file of a node that has ended, and says where; an error says why not.
-    fn flip_byte(&mut self, _node: NodeId, _file: StoredFile) -> Result<String, String> {
-        match self.capabilities().files {
-            Can::No(why) => Err(why.to_owned()),
-            Can::Yes => Err("the location of its files is unknown".to_owned()),
-        }
-    }
-
-    /// Starts a node that does not run, or one that is ending once it has ended. `epoch` is its
-    /// last known start.
-    fn restart(&mut self, _node: NodeId, _epoch: Option<Epoch>) {}
-
-    /// Starts a new node that knows no members yet, and gives the address at which its peers reach
-    /// it. `None`: nodes are started elsewhere. An error says why not.
-    fn add(&mut self, _node: NodeId) -> Result<Option<String>, String> {
-        Ok(None)
-    }
-
-    /// A node was removed from the cluster: it ends, for good.
-    fn forget(&mut self, _node: NodeId) {}
-
-    /// Freezes a node, or lets it go on.
-    fn pause(&mut self, _node: NodeId, _pause: bool) {}
-
-    /// Stops cluster time and all nodes with it, or lets them go on.
-    fn set_stopped(&mut self, _stopped: bool) {}
-
-    /// Changes the pace; an error says why not.
-    fn set_pace(&mut self, _pace: Pace) -> Result<(), String> {
-        match self.capabilities().pace {
-            Can::No(why) => Err(why.to_owned()),
-            Can::Yes => Ok(()),
-        }
-    }
-
-    /// These nodes will halt because they were asked to: that is no trouble.
-    fn expect_halt(&mut self, _nodes: &[NodeId]) {}
-
-    /// Whether nodes outlive the session, so that it must heal its faults when it ends.
-    fn outlives_session(&self) -> bool {
-        true
-    }
-
-    /// Ends what ends with the session, and says what became of the cluster.
-    fn end(&mut self) -> BoxFuture<'_, String>;
-
-    /// The worst that made a node stop by itself.
-    fn worst(&self) -> Option<HaltReason> {
+    fn process_control(&mut self) -> Option<&mut dyn ProcessControl> {
         None
     }
+
+    fn clock_control(&mut self) -> Option<&mut dyn ClockControl> {
+        None
+    }
+
+    fn disk_control(&mut self) -> Option<&mut dyn DiskControl> {
+        None
+    }
+
+    fn membership_control(&mut self) -> Option<&mut dyn MembershipControl> {
+        None
+    }
+}
+
+impl dyn Launcher {
+    /// Returns the nodes that this launcher has started.
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        self.process_status().map(ProcessStatus::nodes).unwrap_or_default()
+    }
+
+    /// Returns whether this launcher has started the node, and the node has not exited.
+    pub(super) fn is_alive(&self, node: NodeId) -> bool {
+        self.process_status().is_some_and(|status| status.is_alive(node))
+    }
+}
+
+/// Reports the state of the nodes that a launcher has started.
+pub trait ProcessStatus {
+    fn nodes(&self) -> Vec<NodeId>;
+
+    /// Returns whether the node has yet to exit. A node that is shutting down is still alive.
+    fn is_alive(&self, node: NodeId) -> bool;
+
+    /// Returns the node's run state if the launcher knows it better than the node's last report.
+    fn run_state(&self, view: &NodeView) -> Option<RunState>;
+
+    /// Returns the most severe reason for which a node has halted unexpectedly.
+    fn worst(&self) -> Option<HaltReason>;
+}
+
+/// Kills, restarts and pauses the nodes that a launcher has started.
+pub trait ProcessControl {
+    /// Returns the nodes that have exited since the previous call, each with a message for the
+    /// user. The message is empty if the exit needs no explanation.
+    fn poll(&mut self) -> Vec<(NodeId, String)>;
+
+    /// Stops a node abruptly, as SIGKILL does.
+    fn kill(&mut self, node: NodeId);
+
+    /// Restarts a node once its previous incarnation has exited and closed its store. `epoch` is
+    /// the node's last known epoch.
+    fn restart(&mut self, node: NodeId, epoch: Option<Epoch>);
+
+    /// Pauses or resumes one node.
+    fn pause(&mut self, node: NodeId, pause: bool);
+}
+
+/// Controls the passage of cluster time.
+pub trait ClockControl {
+    /// Stops or resumes the cluster clock, and all nodes with it.
+    fn set_stopped(&mut self, stopped: bool);
+
+    /// Changes the speed of cluster time, or returns an error message.
+    fn set_pace(&mut self, pace: Pace) -> Result<(), String>;
+}
+
+/// Supports disk faults on the nodes that a launcher has started.
+pub trait DiskControl {
+    /// Corrupts one byte in a file of a stopped node, and returns a description of the damage.
+    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String>;
+
+    /// Marks nodes that an injected disk fault will halt, so that the halt is not an error.
+    fn expect_halt(&mut self, nodes: &[NodeId]);
+}
+
+/// Starts and retires nodes when the membership changes.
+pub trait MembershipControl {
+    /// Starts a node that has not joined the cluster yet, and returns its peer address.
+    fn add(&mut self, node: NodeId) -> Result<String, String>;
+
+    /// Permanently retires a node that has been removed from the cluster.
+    fn forget(&mut self, node: NodeId);
 }

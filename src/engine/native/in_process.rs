@@ -15,8 +15,8 @@ use super::own::{self, OwnNode, merged};
 use super::{Spec, member};
 use crate::machine::CommandSet;
 use crate::model::{
-    Access, Can, Capabilities, ClusterEventKind, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic,
-    RunState, SentMessage, StoredFile, Traffic,
+    Can, Capabilities, ClusterEventKind, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState,
+    SentMessage, StoredFile, Traffic,
 };
 use crate::node::driver::{self, Ended, HaltReason, Observed, Stop};
 use crate::node::writer::OpenStore;
@@ -25,8 +25,10 @@ use crate::server::control::port::EventBus;
 use crate::server::control::tokens::random_session;
 use crate::server::host::service::{Caller, HostedNode, Network};
 use crate::session::clock::SessionClock;
-use crate::session::hub::{FaultsLast, Hub, HubSpec};
-use crate::session::launcher::{Launcher, Origin};
+use crate::session::hub::Hub;
+use crate::session::launcher::{
+    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+};
 use crate::session::member::{Dial, NodeHandle};
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 use crate::storage::faults::Survival;
@@ -87,16 +89,8 @@ pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
         return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
     }
     let folder = Folder::open(&spec.disks, spec.nodes)?;
-    let hub = HubSpec {
-        reads_journals: spec.follow_events,
-        session: random_session(),
-        access: Access::Chaos,
-        faults_last: FaultsLast::Usual,
-        client_timeout_ticks: spec.client_timeout_ticks,
-        follow_events: spec.follow_events,
-        mask_values: Some(false),
-    };
-    let mut tasks = Tasks::new(spec, folder, hub.session);
+    let mut tasks = Tasks::new(spec, folder, random_session());
+    let hub = own::hub_spec(&tasks.spec, tasks.session, tasks.commands);
     for node in tasks.nodes() {
         tasks.start(node);
     }
@@ -471,20 +465,18 @@ impl Launcher for Tasks {
 
     fn origin(&self) -> Origin {
         let data_dir = self.folder.as_ref().map_or_else(|| "memory".to_owned(), Folder::shown);
-        Origin { name: NAME.into(), hosting: Hosting::InProcess, seed: self.spec.seed, data_dir }
-    }
-
-    fn commands(&self) -> Option<&'static dyn CommandSet> {
-        Some(self.commands)
+        let (cluster, real) = self.clock.pace();
+        Origin {
+            name: NAME.into(),
+            hosting: Hosting::InProcess,
+            seed: self.spec.seed,
+            data_dir,
+            pace: Pace { cluster, real },
+        }
     }
 
     fn clock(&self) -> Arc<dyn SessionClock> {
         Arc::new(self.clock.clone())
-    }
-
-    fn pace(&self) -> Pace {
-        let (cluster, real) = self.clock.pace();
-        Pace { cluster, real }
     }
 
     fn dial(&self) -> Dial {
@@ -496,90 +488,7 @@ impl Launcher for Tasks {
         self.nodes.keys().map(ToString::to_string).collect()
     }
 
-    fn nodes(&self) -> Vec<NodeId> {
-        self.nodes.keys().copied().collect()
-    }
-
-    fn poll(&mut self) -> Vec<(NodeId, String)> {
-        while let Ok(end) = self.ended.try_recv() {
-            self.on_end(end);
-        }
-        Vec::new()
-    }
-
-    fn run_state(&self, view: &NodeView) -> Option<RunState> {
-        self.nodes.get(&view.id).map(|task| task.service.run_state())
-    }
-
-    fn is_alive(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(|task| task.incarnation.is_some() || task.ending)
-    }
-
-    fn kill(&mut self, node: NodeId) -> bool {
-        self.stop(node, Stop::Crash);
-        true
-    }
-
-    fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
-        let Some(task) = self.nodes.get_mut(&node) else { return };
-        if task.ending {
-            task.again = true;
-            task.service.set_run_state(RunState::Starting);
-        } else if task.incarnation.is_none() {
-            self.start(node);
-        }
-    }
-
-    fn add(&mut self, node: NodeId) -> Result<Option<String>, String> {
-        if !self.nodes.contains_key(&node) {
-            if self.nodes.len() as u64 >= NODES_MAX {
-                return Err(format!("this process can run at most {NODES_MAX} nodes: remove one first"));
-            }
-            self.make(node);
-            self.start(node);
-        }
-        Ok(Some(String::new()))
-    }
-
-    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
-        let Some(task) = self.nodes.get(&node) else { return Err(format!("there is no {node}")) };
-        match (&self.folder, file) {
-            (Some(folder), file) => folder.flip_byte(node, file),
-            (None, StoredFile::Log) => task.memory.flip_log_byte(),
-            (None, StoredFile::Snapshot) => task.memory.flip_snapshot_byte(),
-        }
-    }
-
-    fn forget(&mut self, node: NodeId) {
-        self.stop(node, Stop::Shutdown);
-        self.nodes.remove(&node);
-        lock(&self.services).remove(&node);
-    }
-
-    fn set_stopped(&mut self, stopped: bool) {
-        if stopped {
-            self.clock.stop();
-        } else {
-            self.clock.resume();
-        }
-    }
-
-    fn set_pace(&mut self, pace: Pace) -> Result<(), String> {
-        check_pace(pace)?;
-        if let Some(sync_us) = self.slow_sync_us(pace) {
-            return Err(format!(
-                "at {pace} an election timeout would be shorter than 20 syncs of the disk, whose p99 is {sync_us} µs"
-            ));
-        }
-        self.clock.set_pace(pace.cluster, pace.real);
-        Ok(())
-    }
-
-    fn outlives_session(&self) -> bool {
-        false
-    }
-
-    fn end(&mut self) -> BoxFuture<'_, String> {
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
         Box::pin(async move {
             for node in self.nodes() {
                 self.stop(node, Stop::Shutdown);
@@ -606,7 +515,121 @@ impl Launcher for Tasks {
         })
     }
 
+    fn process_status(&self) -> Option<&dyn ProcessStatus> {
+        Some(self)
+    }
+
+    fn process_control(&mut self) -> Option<&mut dyn ProcessControl> {
+        Some(self)
+    }
+
+    fn clock_control(&mut self) -> Option<&mut dyn ClockControl> {
+        Some(self)
+    }
+
+    fn disk_control(&mut self) -> Option<&mut dyn DiskControl> {
+        Some(self)
+    }
+
+    fn membership_control(&mut self) -> Option<&mut dyn MembershipControl> {
+        Some(self)
+    }
+}
+
+impl ProcessStatus for Tasks {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.nodes.keys().copied().collect()
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|task| task.incarnation.is_some() || task.ending)
+    }
+
+    fn run_state(&self, view: &NodeView) -> Option<RunState> {
+        self.nodes.get(&view.id).map(|task| task.service.run_state())
+    }
+
     fn worst(&self) -> Option<HaltReason> {
         self.worst
+    }
+}
+
+impl ProcessControl for Tasks {
+    fn poll(&mut self) -> Vec<(NodeId, String)> {
+        while let Ok(end) = self.ended.try_recv() {
+            self.on_end(end);
+        }
+        Vec::new()
+    }
+
+    fn kill(&mut self, node: NodeId) {
+        self.stop(node, Stop::Crash);
+    }
+
+    fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
+        let Some(task) = self.nodes.get_mut(&node) else { return };
+        if task.ending {
+            task.again = true;
+            task.service.set_run_state(RunState::Starting);
+        } else if task.incarnation.is_none() {
+            self.start(node);
+        }
+    }
+
+    /// Does nothing, because in-process nodes cannot be paused individually.
+    fn pause(&mut self, _: NodeId, _: bool) {}
+}
+
+impl ClockControl for Tasks {
+    fn set_stopped(&mut self, stopped: bool) {
+        if stopped {
+            self.clock.stop();
+        } else {
+            self.clock.resume();
+        }
+    }
+
+    fn set_pace(&mut self, pace: Pace) -> Result<(), String> {
+        check_pace(pace)?;
+        if let Some(sync_us) = self.slow_sync_us(pace) {
+            return Err(format!(
+                "at {pace} an election timeout would be shorter than 20 syncs of the disk, whose p99 is {sync_us} µs"
+            ));
+        }
+        self.clock.set_pace(pace.cluster, pace.real);
+        Ok(())
+    }
+}
+
+impl DiskControl for Tasks {
+    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
+        let Some(task) = self.nodes.get(&node) else { return Err(format!("there is no {node}")) };
+        match (&self.folder, file) {
+            (Some(folder), file) => folder.flip_byte(node, file),
+            (None, StoredFile::Log) => task.memory.flip_log_byte(),
+            (None, StoredFile::Snapshot) => task.memory.flip_snapshot_byte(),
+        }
+    }
+
+    /// Does nothing, because an in-process node reports whether its halt was intentional.
+    fn expect_halt(&mut self, _: &[NodeId]) {}
+}
+
+impl MembershipControl for Tasks {
+    fn add(&mut self, node: NodeId) -> Result<String, String> {
+        if !self.nodes.contains_key(&node) {
+            if self.nodes.len() as u64 >= NODES_MAX {
+                return Err(format!("this process can run at most {NODES_MAX} nodes: remove one first"));
+            }
+            self.make(node);
+            self.start(node);
+        }
+        Ok(String::new())
+    }
+
+    fn forget(&mut self, node: NodeId) {
+        self.stop(node, Stop::Shutdown);
+        self.nodes.remove(&node);
+        lock(&self.services).remove(&node);
     }
 }

@@ -16,7 +16,6 @@ mod spec;
 pub use in_process::start;
 pub use processes::{ProcessSpec, start as start_processes, trace_file};
 #[cfg(feature = "console")]
-#[cfg(feature = "console")]
 pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, SeedPlan, start_exact};
 #[cfg(feature = "console")]
 pub use simulated::start as start_simulated;

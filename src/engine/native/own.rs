@@ -9,15 +9,17 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
+use super::Spec;
 use super::member::Direct;
 use crate::machine::CommandSet;
-use crate::model::LinkMeasurements;
 use crate::model::policy::ChaosKeys;
+use crate::model::{Access, EngineInfo, LinkMeasurements};
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::server::control::audit::Audit;
 use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
+use crate::session::hub::{FaultsLast, HubSpec};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
@@ -104,4 +106,20 @@ pub(super) fn merged(rules: &BTreeMap<NodeId, Rules>, clean: Rules) -> Rules {
         }
     }
     all
+}
+
+/// Returns the session settings for a cluster that runs in this process.
+pub(super) fn hub_spec(spec: &Spec, session: u128, commands: &'static dyn CommandSet) -> HubSpec {
+    HubSpec {
+        session,
+        access: Access::Chaos,
+        faults_last: FaultsLast::Usual,
+        client_timeout_ticks: spec.client_timeout_ticks,
+        follow_events: spec.follow_events,
+        reads_journals: spec.follow_events,
+        mask_values: Some(false),
+        engine: Arc::new(EngineInfo::native()),
+        commands: Some(commands),
+        outlives_session: false,
+    }
 }

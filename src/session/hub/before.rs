@@ -79,7 +79,7 @@ impl Hub {
     /// connected, such as the node's startup and the first election.
     fn unseen(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
         // A cluster that does not run in real time is local, so none of its events were missed.
-        if !self.spec.follow_events || self.real_us() >= FIRST_US || self.launcher.pace() != Pace::REAL {
+        if !self.spec.follow_events || self.real_us() >= FIRST_US || self.launcher.origin().pace != Pace::REAL {
             return Vec::new();
         }
         let (now_us, _) = self.clock.cluster_now();

@@ -178,7 +178,9 @@ impl Hub {
 
     pub(super) fn fill_disk(&mut self, id: OperationId, target: Target) -> Begun {
         let nodes = self.members().targets(target)?;
-        self.launcher.expect_halt(&nodes);
+        if let Some(disks) = self.launcher.disk_control() {
+            disks.expect_halt(&nodes);
+        }
         let done = format!("no space is left on the disk of {}: the next write fails", format_node_ids(&nodes));
         let text = each(&nodes, Operation::FillDisk);
         let spec = FaultSpec { text, disk_full: true, nodes: nodes.into_iter().collect(), ..FaultSpec::default() };
@@ -187,7 +189,9 @@ impl Hub {
 
     pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> Begun {
         let nodes = self.members().targets(target)?;
-        self.launcher.expect_halt(&nodes);
+        if let Some(disks) = self.launcher.disk_control() {
+            disks.expect_halt(&nodes);
+        }
         let done = format!("the next disk write on {} will fail", format_node_ids(&nodes));
         let preconditions = self.preconditions(target, &nodes);
         let asks = nodes.iter().map(|node| (*node, ControlRequest::FailDisk, preconditions.get(node).copied()));
@@ -233,7 +237,10 @@ impl Hub {
             let why = format!("{node} is running and has its files open: crash it first");
             return Err(Refused::new(RefusalCode::AlreadyRunning, why));
         }
-        let flipped = mutant!("skip_byte_flip", self.launcher.flip_byte(node, file), Ok("nothing was done".to_owned()));
+        let Some(disks) = self.launcher.disk_control() else {
+            return Err(Refused::new(RefusalCode::Invalid, "the location of its files is unknown"));
+        };
+        let flipped = mutant!("skip_byte_flip", disks.flip_byte(node, file), Ok("nothing was done".to_owned()));
         flipped.map(Progress::Done).map_err(|why| Refused::new(RefusalCode::Invalid, why))
     }
 

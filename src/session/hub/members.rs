@@ -62,8 +62,11 @@ impl Hub {
         let done = if plan.steps.is_empty() { format!("nothing to change: {done}") } else { done };
         let changed = carry_out(plan, self.clients.clone(), self.published.subscribe(), Arc::clone(&self.clock));
         self.later(changed, move |hub, result: Result<(), Refused>| {
-            if let (Ok(()), Some(removed)) = (&result, removed) {
-                hub.launcher.forget(removed);
+            if result.is_ok()
+                && let Some(removed) = removed
+                && let Some(membership) = hub.launcher.membership_control()
+            {
+                membership.forget(removed);
             }
             hub.publish();
             hub.answer(id, result.map_or_else(Answer::from, |()| Answer::Done(done)));
@@ -104,7 +107,12 @@ impl Hub {
     /// Starts the new node if the console manages the nodes, and writes its address into the
     /// change.
     fn start_new(&mut self, new: NodeId, first: &mut [MemberChange]) -> Result<(), Refused> {
-        let started = self.launcher.add(new).map_err(|why| Refused::new(RefusalCode::Unsupported, why))?;
+        let started = self
+            .launcher
+            .membership_control()
+            .map(|membership| membership.add(new))
+            .transpose()
+            .map_err(|why| Refused::new(RefusalCode::Unsupported, why))?;
         let Some(MemberChange::Add { address, .. }) = first.first_mut() else { return Ok(()) };
         match started {
             // The launcher's address overrides any address that the user typed.

@@ -38,15 +38,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::clock::SessionClock;
-use super::launcher::Launcher;
+use super::launcher::{Launcher, ProcessControl};
 use super::{Guard, Session};
 use crate::insight::{self, Findings, History, Scorekeeper};
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::FollowDetail;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, ActiveFault, Answer, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, EngineInfo, NodeView,
-    Observation, OperationId, Request, RunState, SafetyRule, SafetyView, SessionMode, SessionView, Topic,
+    Access, ActiveFault, Answer, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, EngineInfo, Hosting,
+    NodeView, Observation, OperationId, Request, RunState, SafetyRule, SafetyView, SessionMode, SessionView, Topic,
 };
 use crate::node::driver::HaltReason;
 use crate::node::meters::Rate;
@@ -117,6 +117,12 @@ pub(crate) struct HubSpec {
     /// Whether to mask the values of commands in events. `None` masks them if any node is on
     /// another machine.
     pub(crate) mask_values: Option<bool>,
+    /// The Raft implementation that the nodes run.
+    pub(crate) engine: Arc<EngineInfo>,
+    /// The state machine's command set, or `None` to use the one that the nodes report.
+    pub(crate) commands: Option<&'static dyn CommandSet>,
+    /// Whether the nodes keep running after the session, which must then heal its faults on exit.
+    pub(crate) outlives_session: bool,
 }
 
 struct Armed {
@@ -197,7 +203,7 @@ impl Hub {
         let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);
         Self {
             capabilities: nodes.all().iter().fold(launcher.capabilities(), |all, node| node.handle.restrict(all)),
-            engine: Arc::new(launcher.engine()),
+            engine: Arc::clone(&spec.engine),
             nodes,
             clients: Clients::new(Arc::clone(&clock), spec.client_timeout_ticks, view, Arc::clone(&judge)),
             launcher,
@@ -252,7 +258,9 @@ impl Hub {
         if machine::is_foreign(commands) {
             self.clients.translate();
         }
-        if self.launcher.has_all_clients() && commands.name() == machine::default_commands().name() {
+        // Values can be checked only if no other client can reach the cluster.
+        let has_all_clients = self.launcher.origin().hosting == Hosting::InProcess;
+        if has_all_clients && commands.name() == machine::default_commands().name() {
             crate::util::sync::lock(&self.judge).enable_value_checks();
         }
         let backups = Backups::new(self.clients.clone(), self.spec.mask_values == Some(true));
@@ -293,7 +301,7 @@ impl Hub {
                             () = self.clock.sleep_until(next_look) => {}
                         }
         }
-        self.launcher.worst()
+        self.launcher.process_status()?.worst()
     }
 
     async fn take(&mut self, request: Request) {
@@ -308,8 +316,10 @@ impl Hub {
     async fn leave(&mut self, id: OperationId) {
         self.ended = true;
         self.end_load();
-        if self.launcher.outlives_session() {
-            self.launcher.set_stopped(false);
+        if self.spec.outlives_session {
+            if let Some(clock) = self.launcher.clock_control() {
+                clock.set_stopped(false);
+            }
             let own: Vec<_> = std::mem::take(&mut self.own.all);
             let heal = |fault: &faults::OwnFault| {
                 let request = ControlRequest::HealFault { fault: fault.number };
@@ -323,14 +333,14 @@ impl Hub {
                 self.ask_nodes(asks, HEAL_WITHIN).await;
             }
         }
-        let said = self.launcher.end().await;
+        let said = self.launcher.shutdown().await;
         self.publish();
         let _ = self.observations.try_send(Observation::Answered { id, answer: Answer::Done(said) });
     }
 
     fn on_tick(&mut self) {
         self.look();
-        for (node, note) in self.launcher.poll() {
+        for (node, note) in self.launcher.process_control().map(ProcessControl::poll).unwrap_or_default() {
             tracing::info!(%node, %note, "a node has exited");
             if !note.is_empty() {
                 self.tell(ClusterEventKind::Note { node, note });
@@ -527,7 +537,7 @@ impl Hub {
     fn commands(&self) -> &'static dyn CommandSet {
         let told = || self.nodes.all().iter().find_map(|node| node.sighting.identity.as_ref());
         let by_name = || Some(machine::by_name(told()?.machine.as_ref()?));
-        self.launcher.commands().or_else(by_name).unwrap_or_else(machine::default_commands)
+        self.spec.commands.or_else(by_name).unwrap_or_else(machine::default_commands)
     }
 
     fn masks_values(&self) -> bool {
@@ -570,7 +580,7 @@ impl Hub {
             if masks_values {
                 view.tail = Arc::default();
             }
-            if let Some(run_state) = self.launcher.run_state(view) {
+            if let Some(run_state) = self.launcher.process_status().and_then(|status| status.run_state(view)) {
                 view.run_state = run_state;
             }
         }
@@ -617,7 +627,7 @@ impl Hub {
             now_us,
             real_us: self.real_us(),
             unix_us: self.clock.unix_us(),
-            pace: self.launcher.pace(),
+            pace: origin.pace,
             stopped,
             seed: origin.seed,
             nodes,

@@ -361,13 +361,15 @@ impl Hub {
             return Err(Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first")));
         }
         let preconditions = self.preconditions(target, &nodes);
-        let asked: Vec<_> = nodes.iter().copied().filter(|node| !self.launcher.kill(*node)).collect();
-        if asked.is_empty() {
+        if let Some(processes) = self.launcher.process_control() {
+            for node in &nodes {
+                processes.kill(*node);
+            }
             self.pending.push(Pending { id, nodes, wanted: Wanted::Down(self.clock.now() + STARTS_WITHIN) });
             self.publish();
             return Ok(Progress::Later);
         }
-        let asks = asked.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
+        let asks = nodes.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
         let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
         self.later(asked, move |hub, answers| {
             // A node may crash before it can send its reply.
@@ -418,7 +420,9 @@ impl Hub {
         for node in &nodes {
             let identity = self.nodes.get(*node).and_then(|node| node.sighting.identity.as_ref());
             let epoch = identity.map(|identity| identity.epoch);
-            self.launcher.restart(*node, epoch);
+            if let Some(processes) = self.launcher.process_control() {
+                processes.restart(*node, epoch);
+            }
         }
         self.pending.push(Pending { id, nodes, wanted: Wanted::Up(self.clock.now() + STARTS_WITHIN) });
         self.publish();
@@ -501,8 +505,10 @@ impl Hub {
         if nodes.is_empty() {
             return Err(Refused::new(RefusalCode::NotRunning, format!("{target} is not running; restart it first")));
         }
-        for node in &nodes {
-            mutant!("skip_pause", self.launcher.pause(*node, pause));
+        if let Some(processes) = self.launcher.process_control() {
+            for node in &nodes {
+                mutant!("skip_pause", processes.pause(*node, pause));
+            }
         }
         let names = format_node_ids(&nodes);
         if pause {
@@ -546,7 +552,9 @@ impl Hub {
     }
 
     fn set_pace(&mut self, pace: Pace) -> Begun {
-        self.launcher.set_pace(pace).map_err(|why| Refused::new(RefusalCode::OutOfBounds, why))?;
+        if let Some(clock) = self.launcher.clock_control() {
+            clock.set_pace(pace).map_err(|why| Refused::new(RefusalCode::OutOfBounds, why))?;
+        }
         let what = format!("{CLOCK_PACE} {pace}");
         self.tell(ClusterEventKind::Clock { what: what.clone() });
         Ok(Progress::Done(what))

@@ -51,7 +51,9 @@ impl Hub {
 
     /// Stops or resumes the cluster clock.
     pub(super) fn stop_clock(&mut self, stopped: bool) {
-        self.launcher.set_stopped(stopped);
+        if let Some(clock) = self.launcher.clock_control() {
+            clock.set_stopped(stopped);
+        }
         if !stopped {
             self.own.put_again(|_| true);
         }

@@ -7,8 +7,6 @@
 //! Requests, faults and events pass through the same server code as in a real cluster. If a safety
 //! rule is violated, all nodes halt and report the violation.
 
-// Deterministic replay needs tokio's paused clock, which only the `console` feature enables.
-#[cfg(feature = "console")]
 pub mod exact;
 mod hosts;
 
@@ -25,23 +23,23 @@ use super::own::{self, OwnNode};
 use super::{Spec, in_process};
 use crate::machine::{self, CommandSet};
 use crate::model::{
-    Access, Can, Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage,
+    Can, Capabilities, Dropped, Hosting, LinkMeasurements, NodeView, Pace, PeerTraffic, RunState, SentMessage,
     StoredFile, Traffic,
 };
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId, Term};
-#[cfg(feature = "console")]
 use crate::server::Timing;
 use crate::server::control::client::{NodeEvent, NodeSnapshot};
 use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::{ControlRequest, FollowDetail, Precondition};
 use crate::server::host::service::{HostedNode, Network};
 use crate::session::clock::SessionClock;
-use crate::session::hub::{FaultsLast, Hub, HubSpec};
-use crate::session::launcher::{Launcher, Origin};
+use crate::session::hub::{Hub, HubSpec};
+use crate::session::launcher::{
+    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+};
 use crate::session::member::{Asked, Dial, NodeHandle};
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
-#[cfg(feature = "console")]
 use crate::sim::RunPlan;
 use crate::sim::{DrivenPlan, DrivenWorld};
 use crate::transport::alarm::Problem;
@@ -81,15 +79,7 @@ fn session_of(spec: &Spec) -> u128 {
 }
 
 fn serve(spec: &Spec, simulated: Simulated) -> (Session, Guard) {
-    let hub = HubSpec {
-        reads_journals: spec.follow_events,
-        session: session_of(spec),
-        access: Access::Chaos,
-        faults_last: FaultsLast::Usual,
-        client_timeout_ticks: spec.client_timeout_ticks,
-        follow_events: true,
-        mask_values: Some(false),
-    };
+    let hub = HubSpec { follow_events: true, ..own::hub_spec(spec, session_of(spec), simulated.commands) };
     Hub::new(hub, Box::new(simulated)).serve()
 }
 
@@ -254,7 +244,6 @@ impl Simulated {
     }
 
     /// Creates a simulated cluster that runs the clients and faults in `plan`.
-    #[cfg(feature = "console")]
     fn of_plan(spec: &Spec, plan: RunPlan) -> Self {
         let timing = Timing {
             election_timeout_ticks: plan.options.election_timeout_ticks,
@@ -358,25 +347,18 @@ impl Launcher for Simulated {
     }
 
     fn origin(&self) -> Origin {
+        let (cluster, real) = self.shared.clock.pace();
         Origin {
             name: NAME.into(),
             hosting: Hosting::InProcess,
             seed: self.spec.seed,
             data_dir: "simulated disks".into(),
+            pace: Pace { cluster, real },
         }
-    }
-
-    fn commands(&self) -> Option<&'static dyn CommandSet> {
-        Some(self.commands)
     }
 
     fn clock(&self) -> Arc<dyn SessionClock> {
         Arc::new(SimulatedClock { clock: self.shared.clock.clone(), started: self.started })
-    }
-
-    fn pace(&self) -> Pace {
-        let (cluster, real) = self.shared.clock.pace();
-        Pace { cluster, real }
     }
 
     fn dial(&self) -> Dial {
@@ -388,8 +370,40 @@ impl Launcher for Simulated {
         self.nodes().iter().map(ToString::to_string).collect()
     }
 
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
+        self.tasks.abort_all();
+        Box::pin(std::future::ready(crate::session::launcher::ALL_ENDED.to_owned()))
+    }
+
+    fn process_status(&self) -> Option<&dyn ProcessStatus> {
+        Some(self)
+    }
+
+    fn process_control(&mut self) -> Option<&mut dyn ProcessControl> {
+        Some(self)
+    }
+
+    fn clock_control(&mut self) -> Option<&mut dyn ClockControl> {
+        Some(self)
+    }
+
+    fn disk_control(&mut self) -> Option<&mut dyn DiskControl> {
+        Some(self)
+    }
+
+    fn membership_control(&mut self) -> Option<&mut dyn MembershipControl> {
+        Some(self)
+    }
+}
+
+impl ProcessStatus for Simulated {
     fn nodes(&self) -> Vec<NodeId> {
         lock(&self.shared.inner).hosts.keys().copied().collect()
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        let run_state = lock(&self.shared.inner).hosts.get(&node).map(|host| host.service.run_state());
+        matches!(run_state, Some(RunState::Starting | RunState::Running))
     }
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
@@ -398,18 +412,18 @@ impl Launcher for Simulated {
         Some(if host.paused { RunState::Paused } else { host.service.run_state() })
     }
 
-    fn is_alive(&self, node: NodeId) -> bool {
-        let run_state = lock(&self.shared.inner).hosts.get(&node).map(|host| host.service.run_state());
-        matches!(run_state, Some(RunState::Starting | RunState::Running))
+    fn worst(&self) -> Option<HaltReason> {
+        lock(&self.shared.inner).worst
+    }
+}
+
+impl ProcessControl for Simulated {
+    fn poll(&mut self) -> Vec<(NodeId, String)> {
+        Vec::new()
     }
 
-    fn kill(&mut self, node: NodeId) -> bool {
+    fn kill(&mut self, node: NodeId) {
         self.shared.lock().crash(node);
-        true
-    }
-
-    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
-        self.shared.lock().world.flip_byte(node, file == StoredFile::Snapshot)
     }
 
     fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
@@ -418,27 +432,12 @@ impl Launcher for Simulated {
         }
     }
 
-    fn add(&mut self, node: NodeId) -> Result<Option<String>, String> {
-        if !self.nodes().contains(&node) {
-            if node.0 > NODES_MAX {
-                return Err(format!("a simulated cluster has at most {NODES_MAX} nodes, including removed ones"));
-            }
-            self.make(node);
-            self.shared.lock().start(node);
-        }
-        Ok(Some(String::new()))
-    }
-
-    fn forget(&mut self, node: NodeId) {
-        let mut inner = self.shared.lock();
-        inner.crash(node);
-        inner.hosts.remove(&node);
-    }
-
     fn pause(&mut self, node: NodeId, pause: bool) {
         self.shared.lock().pause(node, pause);
     }
+}
 
+impl ClockControl for Simulated {
     fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.shared.clock.stop();
@@ -455,6 +454,12 @@ impl Launcher for Simulated {
         self.shared.clock.set_pace(pace.cluster, pace.real);
         Ok(())
     }
+}
+
+impl DiskControl for Simulated {
+    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
+        self.shared.lock().world.flip_byte(node, file == StoredFile::Snapshot)
+    }
 
     fn expect_halt(&mut self, nodes: &[NodeId]) {
         let mut inner = self.shared.lock();
@@ -464,18 +469,24 @@ impl Launcher for Simulated {
             }
         }
     }
+}
 
-    fn outlives_session(&self) -> bool {
-        false
+impl MembershipControl for Simulated {
+    fn add(&mut self, node: NodeId) -> Result<String, String> {
+        if !self.nodes().contains(&node) {
+            if node.0 > NODES_MAX {
+                return Err(format!("a simulated cluster has at most {NODES_MAX} nodes, including removed ones"));
+            }
+            self.make(node);
+            self.shared.lock().start(node);
+        }
+        Ok(String::new())
     }
 
-    fn end(&mut self) -> BoxFuture<'_, String> {
-        self.tasks.abort_all();
-        Box::pin(std::future::ready(crate::session::launcher::ALL_ENDED.to_owned()))
-    }
-
-    fn worst(&self) -> Option<HaltReason> {
-        lock(&self.shared.inner).worst
+    fn forget(&mut self, node: NodeId) {
+        let mut inner = self.shared.lock();
+        inner.crash(node);
+        inner.hosts.remove(&node);
     }
 }
 

@@ -4,37 +4,38 @@
 //! set, no child outlives the session: its standard input is a pipe from this process, and it exits
 //! when that pipe closes.
 
-mod launcher;
-
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::Command;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Spec;
 use super::folder::{Folder, Ports};
 use crate::engine::attach::AttachSpec;
-use crate::model::{Access, Can, Capabilities, NodeView, RunState};
+use crate::engine::supervisor::Supervisor;
+use crate::machine;
+use crate::model::{Access, Can, Capabilities, Hosting, NodeView, Pace, RunState, StoredFile};
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, Epoch, NodeId};
 use crate::server::control::tokens::Token;
 use crate::server::control::validate;
 use crate::server::host;
-use crate::session::hub::Hub;
+use crate::session::clock::SessionClock;
+use crate::session::hub::{Hub, HubSpec};
+use crate::session::launcher::{
+    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+};
+use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 use crate::storage::fjall::node_dir;
 use crate::transport::clock::ClusterClock;
-use crate::transport::net::Tcp;
+use crate::transport::net::{BoxFuture, Tcp};
 use crate::util::durable;
-use launcher::Processes;
 
 /// The capabilities of a cluster of child processes, whose pace is fixed at startup.
 pub const CAPABILITIES: Capabilities = Capabilities {
@@ -43,7 +44,7 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     pause: Can::Yes,
     links: Can::Yes,
     clock: Can::Yes,
-    pace: Can::No("child processes keep the pace they were started with: restart with --pace"),
+    pace: Can::No(FIXED_PACE),
     disks: Can::Yes,
     files: Can::Yes,
     arm: Can::No("this cluster belongs to the console: there is no need to arm"),
@@ -52,6 +53,11 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     admin: Can::Yes,
     is_own: true,
 };
+
+const FIXED_PACE: &str = "child processes keep the pace they were started with: restart with --pace";
+
+/// The interval between checks for exited processes during shutdown.
+const REAP_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The name of the cluster.
 const CLUSTER: &str = "demo";
@@ -118,19 +124,20 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Cl
     let token_file = folder.path.join("console.token");
     write_private(&token_file, &format!("{} console {}\n", Access::Chaos, token.to_hex()))?;
 
-    let mut supervisor = Supervisor::new(spec, folder, token_file);
-    supervisor.start_all().await?;
-    let addresses = supervisor.control_addresses();
-    let attach = AttachHint { addresses: addresses.clone(), token_file: supervisor.token_file.clone() };
     let attach_spec = AttachSpec {
         mask_values: Some(false),
         access: Access::Chaos,
         token: Some(Arc::new(token)),
-        client_timeout_ticks: supervisor.spec.cluster.client_timeout_ticks,
-        ..AttachSpec::new(Arc::new(Tcp), addresses)
+        client_timeout_ticks: spec.cluster.client_timeout_ticks,
+        commands: Some(machine::default_commands()),
+        ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     };
     let (dial, hub) = attach_spec.split();
-    let (session, guard) = Hub::new(hub, Box::new(Processes { supervisor, dial })).serve();
+    let hub = HubSpec { outlives_session: spec.keep, ..hub };
+    let mut cluster = ProcessCluster::new(spec, folder, token_file.clone(), dial);
+    cluster.start_all().await?;
+    let attach = AttachHint { addresses: cluster.control_addresses(), token_file };
+    let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
     Ok((session, guard, attach))
 }
 
@@ -158,7 +165,6 @@ fn write_private(path: &Path, text: &str) -> Result<(), ClusterError> {
 /// The state of a node's process, including what persists across restarts.
 #[derive(Default)]
 struct Process {
-    signals: Option<mpsc::UnboundedSender<Signal>>,
     paused: bool,
     /// The time at which the console killed the process.
     killed_at_us: Option<u64>,
@@ -174,28 +180,22 @@ struct Process {
     forgotten: bool,
 }
 
-struct Exited {
-    node: NodeId,
-    status: Option<ExitStatus>,
-}
-
 /// Starts and tracks the node processes of a cluster.
-pub(super) struct Supervisor {
+struct ProcessCluster {
     spec: ProcessSpec,
     folder: Folder,
     token_file: PathBuf,
     ports: Ports,
     processes: BTreeMap<NodeId, Process>,
-    exited: mpsc::UnboundedReceiver<Exited>,
-    exits: mpsc::UnboundedSender<Exited>,
+    supervisor: Supervisor,
+    dial: Dial,
     clock: ClusterClock,
     started: Instant,
     worst: Option<HaltReason>,
 }
 
-impl Supervisor {
-    fn new(spec: ProcessSpec, folder: Folder, token_file: PathBuf) -> Self {
-        let (exits, exited) = mpsc::unbounded_channel();
+impl ProcessCluster {
+    fn new(spec: ProcessSpec, folder: Folder, token_file: PathBuf, dial: Dial) -> Self {
         let pace = spec.cluster.pace;
         let nodes = spec.cluster.nodes;
         let members = Configuration::first(nodes).members().into_iter().chain(folder.added(nodes));
@@ -207,8 +207,8 @@ impl Supervisor {
             token_file,
             ports: Ports::default(),
             processes,
-            exited,
-            exits,
+            supervisor: Supervisor::default(),
+            dial,
             clock: ClusterClock::new(pace.cluster, pace.real),
             started: Instant::now(),
             worst: None,
@@ -241,7 +241,7 @@ impl Supervisor {
             }
             break;
         }
-        if self.processes.values().all(|process| process.signals.is_some()) {
+        if self.processes.keys().all(|node| self.is_alive(*node)) {
             self.ports.bootstrapped = true;
             self.folder.keep_ports(&self.ports)?;
         }
@@ -249,7 +249,7 @@ impl Supervisor {
     }
 
     /// Starts a new node that joins the cluster, and returns its peer address.
-    fn add(&mut self, node: NodeId) -> Result<String, ClusterError> {
+    fn spawn_joining(&mut self, node: NodeId) -> Result<String, ClusterError> {
         self.ports.make_room(node)?;
         self.folder.keep_ports(&self.ports)?;
         self.processes.entry(node).or_default();
@@ -270,7 +270,7 @@ impl Supervisor {
                 }
             }
             let ready = |node: &NodeId| self.ready_file(*node).exists();
-            if self.processes.iter().all(|(node, process)| process.signals.is_none() || ready(node)) {
+            if self.processes.keys().all(|node| !self.is_alive(*node) || ready(node)) {
                 return false;
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -279,8 +279,8 @@ impl Supervisor {
     }
 
     async fn kill_all(&mut self) {
-        for process in self.processes.values().filter_map(|process| process.signals.as_ref()) {
-            let _ = process.send(Signal::KILL);
+        for node in self.ids() {
+            self.supervisor.kill(node);
         }
         self.wait_for_ends(KILL_WITHIN).await;
         for process in self.processes.values_mut() {
@@ -366,36 +366,16 @@ impl Supervisor {
         let stderr = self.stderr_file(node);
         write_private(&stderr, "")?;
         let file = OpenOptions::new().append(true).open(&stderr).map_err(io_error("opening", &stderr))?;
-        let spawned = self.command(node).stderr(file).spawn();
-        let mut child = spawned.map_err(io_error("starting a node with", &self.spec.program))?;
-        let (signals, mut asked) = mpsc::unbounded_channel::<Signal>();
-        let exits = self.exits.clone();
-        tokio::spawn(async move {
-            // The child lives as long as this is held.
-            let mut lifeline = child.stdin.take();
-            let status = loop {
-                tokio::select! {
-                    biased;
-                    status = child.wait() => break status.ok(),
-                    Some(signal) = asked.recv() => {
-                        let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-                        if let Some(Err(error)) = pid.map(|pid| kill_process(pid, signal)) {
-                            tracing::warn!(%node, %error, "cannot send a signal to the node");
-                        }
-                        // All of them end: nobody is left to take leadership over.
-                        lifeline.take_if(|_| signal == Signal::TERM);
-                    }
-                }
-            };
-            // A supervisor that has gone away needs not know.
-            let _ = exits.send(Exited { node, status });
-        });
+        let mut command = self.command(node);
+        self.supervisor
+            .spawn(node, command.stderr(file))
+            .map_err(io_error("starting a node with", &self.spec.program))?;
         if self.clock.is_stopped() {
-            let _ = signals.send(Signal::STOP);
+            self.supervisor.set_paused(node, true);
         }
         let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
         let Process { epoch_before, starts, .. } = *process;
-        *process = Process { signals: Some(signals), epoch_before, starts: starts + 1, ..Process::default() };
+        *process = Process { epoch_before, starts: starts + 1, ..Process::default() };
         Ok(())
     }
 
@@ -416,27 +396,19 @@ impl Supervisor {
         last
     }
 
-    pub(super) fn poll(&mut self) -> Vec<(NodeId, String)> {
-        let mut ended = Vec::new();
-        while let Ok(exited) = self.exited.try_recv() {
-            ended.push((exited.node, self.on_exit(&exited)));
-        }
-        ended
-    }
-
-    fn on_exit(&mut self, exited: &Exited) -> String {
-        let Exited { node, status } = exited;
+    /// Records the exit of a process, and restarts it if requested. Returns a description of the
+    /// exit, which is empty if the console killed the process.
+    fn on_exit(&mut self, node: NodeId, status: Option<ExitStatus>) -> String {
         let now_us = self.started.elapsed().as_micros() as u64;
-        let words = self.last_words(*node);
-        let was_removed = host::was_removed(&node_dir(&self.folder.path, *node));
+        let words = self.last_words(node);
+        let was_removed = host::was_removed(&node_dir(&self.folder.path, node));
         let code = status.and_then(|status| status.code());
         let how = match (status.and_then(|status| status.signal()), code) {
             (Some(signal), _) => format!("its process was terminated by signal {signal}"),
             (None, Some(code)) => format!("its process exited with code {code}"),
             (None, None) => "its process exited".to_owned(),
         };
-        let Some(process) = self.processes.get_mut(node) else { return how };
-        process.signals = None;
+        let Some(process) = self.processes.get_mut(&node) else { return how };
         process.paused = false;
         process.exit_code = code;
         let trouble = if was_removed { Some(HaltReason::Removed) } else { code.and_then(trouble) };
@@ -452,9 +424,9 @@ impl Supervisor {
         }
         let why = if process.killed_at_us.is_some() { String::new() } else { how };
         if std::mem::take(&mut process.again)
-            && let Err(error) = self.spawn(*node)
+            && let Err(error) = self.spawn(node)
         {
-            self.cannot_start(*node, &error);
+            self.cannot_start(node, &error);
         }
         why
     }
@@ -465,20 +437,116 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn ids(&self) -> Vec<NodeId> {
+    fn ids(&self) -> Vec<NodeId> {
         self.processes.keys().copied().collect()
     }
 
-    pub(super) fn is_alive(&self, node: NodeId) -> bool {
-        self.processes.get(&node).is_some_and(|process| process.signals.is_some())
+    /// Shuts all processes down unless `keep` is set, and returns a message for the user.
+    async fn stop_all(&mut self) -> String {
+        let worst = self.worst;
+        let running: Vec<_> = self.ids().into_iter().filter(|node| self.is_alive(*node)).collect();
+        for node in &running {
+            // Resume the process first, because a stopped process cannot handle SIGTERM.
+            self.supervisor.set_paused(*node, false);
+        }
+        if self.spec.keep {
+            return "the processes keep running".to_owned();
+        }
+        for node in &running {
+            // Closing standard input makes a leader skip the handover, because no peer will remain.
+            self.supervisor.terminate(*node);
+        }
+        if !self.wait_for_ends(END_WITHIN).await {
+            for node in self.ids() {
+                self.kill(node);
+            }
+            self.wait_for_ends(KILL_WITHIN).await;
+        }
+        self.worst = worst.or_else(|| self.worst.filter(|trouble| *trouble == HaltReason::Violation));
+        crate::session::launcher::ALL_ENDED.to_owned()
     }
 
-    pub(super) fn run_state(&self, view: &NodeView) -> Option<RunState> {
+    /// Waits for all processes to exit. Returns `false` on timeout.
+    async fn wait_for_ends(&mut self, within: Duration) -> bool {
+        let deadline = Instant::now() + within;
+        loop {
+            for (node, status) in self.supervisor.reap() {
+                if let Some(process) = self.processes.get_mut(&node) {
+                    process.again = false;
+                }
+                self.on_exit(node, status);
+            }
+            if self.supervisor.is_empty() || Instant::now() >= deadline {
+                return self.supervisor.is_empty();
+            }
+            tokio::time::sleep(REAP_INTERVAL).await;
+        }
+    }
+}
+
+impl Launcher for ProcessCluster {
+    fn capabilities(&self) -> Capabilities {
+        CAPABILITIES
+    }
+
+    fn origin(&self) -> Origin {
+        let Spec { seed, pace, .. } = self.spec.cluster;
+        Origin { name: CLUSTER.into(), hosting: Hosting::Processes, seed, data_dir: self.folder.shown(), pace }
+    }
+
+    fn clock(&self) -> Arc<dyn SessionClock> {
+        Arc::new(self.clock.clone())
+    }
+
+    fn dial(&self) -> Dial {
+        Arc::clone(&self.dial)
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.control_addresses()
+    }
+
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
+        Box::pin(self.stop_all())
+    }
+
+    fn process_status(&self) -> Option<&dyn ProcessStatus> {
+        Some(self)
+    }
+
+    fn process_control(&mut self) -> Option<&mut dyn ProcessControl> {
+        Some(self)
+    }
+
+    fn clock_control(&mut self) -> Option<&mut dyn ClockControl> {
+        Some(self)
+    }
+
+    fn disk_control(&mut self) -> Option<&mut dyn DiskControl> {
+        Some(self)
+    }
+
+    fn membership_control(&mut self) -> Option<&mut dyn MembershipControl> {
+        Some(self)
+    }
+}
+
+impl ProcessStatus for ProcessCluster {
+    fn nodes(&self) -> Vec<NodeId> {
+        let left = self.processes.iter().filter(|(_, process)| !process.forgotten);
+        left.map(|(node, _)| *node).collect()
+    }
+
+    fn is_alive(&self, node: NodeId) -> bool {
+        self.supervisor.is_alive(node)
+    }
+
+    fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
         if process.again {
             return Some(RunState::Starting);
         }
-        if process.signals.is_none() {
+        if !self.is_alive(view.id) {
             return process.ended.clone();
         }
         if let Some(at_us) = process.killed_at_us {
@@ -495,42 +563,47 @@ impl Supervisor {
         (self.clock.is_stopped() && unheard).then_some(RunState::Running)
     }
 
-    fn signal(&self, node: NodeId, signal: Signal) {
-        if let Some(signals) = self.processes.get(&node).and_then(|process| process.signals.as_ref()) {
-            // It may have ended at this moment.
-            let _ = signals.send(signal);
-        }
+    fn worst(&self) -> Option<HaltReason> {
+        self.worst
+    }
+}
+
+impl ProcessControl for ProcessCluster {
+    fn poll(&mut self) -> Vec<(NodeId, String)> {
+        self.supervisor.reap().into_iter().map(|(node, status)| (node, self.on_exit(node, status))).collect()
     }
 
-    pub(super) fn kill(&mut self, node: NodeId) {
+    fn kill(&mut self, node: NodeId) {
         let at_us = self.started.elapsed().as_micros() as u64;
-        self.signal(node, Signal::KILL);
+        self.supervisor.kill(node);
         if let Some(process) = self.processes.get_mut(&node) {
             process.killed_at_us = Some(at_us);
         }
     }
 
-    pub(super) fn restart(&mut self, node: NodeId, epoch: Option<Epoch>) {
+    fn restart(&mut self, node: NodeId, epoch: Option<Epoch>) {
         let Some(process) = self.processes.get_mut(&node) else { return };
         process.epoch_before = epoch;
-        if process.signals.is_some() {
+        if self.supervisor.is_alive(node) {
             process.again = true;
         } else if let Err(error) = self.spawn(node) {
             self.cannot_start(node, &error);
         }
     }
 
-    pub(super) fn pause(&mut self, node: NodeId, pause: bool) {
+    fn pause(&mut self, node: NodeId, pause: bool) {
         if let Some(process) = self.processes.get_mut(&node) {
             process.paused = pause;
         }
         if !self.clock.is_stopped() {
-            self.signal(node, if pause { Signal::STOP } else { Signal::CONT });
+            self.supervisor.set_paused(node, pause);
         }
     }
+}
 
+impl ClockControl for ProcessCluster {
     /// Stops or resumes all processes. Nodes that were paused individually stay paused.
-    pub(super) fn set_stopped(&mut self, stopped: bool) {
+    fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.clock.stop();
         } else {
@@ -538,61 +611,42 @@ impl Supervisor {
         }
         for node in self.ids() {
             let paused = self.processes.get(&node).is_some_and(|process| process.paused);
-            match (stopped, paused) {
-                (true, _) => self.signal(node, Signal::STOP),
-                (false, false) => self.signal(node, Signal::CONT),
-                (false, true) => {}
-            }
+            self.supervisor.set_paused(node, stopped || paused);
         }
     }
 
-    pub(super) fn expect_halt(&mut self, nodes: &[NodeId]) {
+    fn set_pace(&mut self, _: Pace) -> Result<(), String> {
+        Err(FIXED_PACE.to_owned())
+    }
+}
+
+impl DiskControl for ProcessCluster {
+    fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
+        self.folder.flip_byte(node, file)
+    }
+
+    fn expect_halt(&mut self, nodes: &[NodeId]) {
         for node in nodes {
             if let Some(process) = self.processes.get_mut(node) {
                 process.halts_on_purpose = true;
             }
         }
     }
+}
 
-    /// Shuts all processes down unless `keep` is set, and returns a message for the user.
-    async fn end(&mut self) -> String {
-        let worst = self.worst;
-        let running: Vec<_> = self.ids().into_iter().filter(|node| self.is_alive(*node)).collect();
-        for node in &running {
-            // Resume the process first, because a stopped process cannot handle SIGTERM.
-            self.signal(*node, Signal::CONT);
+impl MembershipControl for ProcessCluster {
+    fn add(&mut self, node: NodeId) -> Result<String, String> {
+        if self.nodes().len() as u64 >= NODES_MAX && !self.processes.contains_key(&node) {
+            return Err(format!("a session can run at most {NODES_MAX} nodes: remove one first"));
         }
-        if self.spec.keep {
-            return "the processes keep running".to_owned();
-        }
-        for node in &running {
-            self.signal(*node, Signal::TERM);
-        }
-        if !self.wait_for_ends(END_WITHIN).await {
-            for node in self.ids() {
-                self.kill(node);
-            }
-            self.wait_for_ends(KILL_WITHIN).await;
-        }
-        self.worst = worst.or_else(|| self.worst.filter(|trouble| *trouble == HaltReason::Violation));
-        crate::session::launcher::ALL_ENDED.to_owned()
+        self.spawn_joining(node).map_err(|error| error.to_string())
     }
 
-    /// Waits for all processes to exit. Returns `false` on timeout.
-    async fn wait_for_ends(&mut self, within: Duration) -> bool {
-        let deadline = Instant::now() + within;
-        while self.processes.values().any(|process| process.signals.is_some()) {
-            match tokio::time::timeout_at(deadline, self.exited.recv()).await {
-                Ok(Some(exited)) => {
-                    if let Some(process) = self.processes.get_mut(&exited.node) {
-                        process.again = false;
-                    }
-                    self.on_exit(&exited);
-                }
-                Ok(None) | Err(_) => return false,
-            }
+    fn forget(&mut self, node: NodeId) {
+        // The node exits by itself when it learns that it was removed.
+        if let Some(process) = self.processes.get_mut(&node) {
+            (process.forgotten, process.halts_on_purpose) = (true, true);
         }
-        true
     }
 }
 
