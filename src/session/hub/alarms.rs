@@ -84,7 +84,7 @@ impl Hub {
         voters: &[NodeId],
         now_us: u64,
     ) -> Vec<Alarm> {
-        let mut found = self.nodes.alarms(&self.engine);
+        let mut found = self.nodes.alarms(&self.spec.engine);
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));

@@ -18,9 +18,9 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::availability;
 use super::safety::{self, SharedJudge};
 use super::sessions::{ClientSessions, Numbered, Place};
-use super::view;
 use crate::check::history::EncodedCall;
 use crate::check::live::Invocation;
 use crate::machine::Translation;
@@ -292,7 +292,7 @@ impl Clients {
         let invoked = is_judged.then(|| lock(&self.shared.judge).invoked(&EncodedCall::Query(query.clone())));
         let answer = self.translated(query, via, within, read).await;
         if let Some(invoked) = invoked {
-            safety::ended(&self.shared.judge, invoked, &answer);
+            safety::record_result(&self.shared.judge, invoked, &answer);
         }
         if matches!(answer, Answer::Client { outcome: ClientOutcome::Value { .. }, .. }) {
             lock(&self.shared.seen).reads += 1;
@@ -391,7 +391,7 @@ impl Clients {
                 return answer(standing.give_up(), via);
             } else if let Some(node) = via {
                 standing.why = format!("{node} is not responding; run `status` for details").into();
-            } else if let Some(why) = view::refusal(&self.shared.view.borrow()) {
+            } else if let Some(why) = availability::refusal(&self.shared.view.borrow()) {
                 standing.why = why.into();
             }
             if deadline.is_over(&**clock) {
@@ -454,8 +454,8 @@ impl Clients {
     fn is_hopeless(&self, via: Option<NodeId>) -> Option<String> {
         let view = self.shared.view.borrow();
         match via {
-            Some(node) => view::is_gone(&view, node),
-            None => view::cannot_lead(&view),
+            Some(node) => availability::is_gone(&view, node),
+            None => availability::cannot_lead(&view),
         }
     }
 
@@ -492,7 +492,7 @@ impl<'a> UnderWay<'a> {
     fn count(&mut self, answer: &Answer) {
         let Some(invoked) = self.invoked.take() else { return };
         let shared = &self.clients.shared;
-        safety::ended(&shared.judge, invoked, answer);
+        safety::record_result(&shared.judge, invoked, answer);
         let now_us = self.clients.now_us();
         let mut seen = lock(&shared.seen);
         seen.waiting -= 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::view;
+use super::availability;
 use crate::model::{
     Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
 };
@@ -56,7 +56,7 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
         (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, why()))
     };
     match condition {
-        Condition::Leader | Condition::Converged => view::cannot_lead(view)
+        Condition::Leader | Condition::Converged => availability::cannot_lead(view)
             .map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // A remote node may be restarted externally, so fail early only in a cluster that the
@@ -65,7 +65,7 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
             let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".to_owned());
-            let gone = view::is_gone(view, node).or_else(stopped).filter(|_| own)?;
+            let gone = availability::is_gone(view, node).or_else(stopped).filter(|_| own)?;
             Some(Refused::new(RefusalCode::NotRunning, format!("the condition cannot be met: {gone}")))
         }),
         Condition::Down(node) => is_member(node),
@@ -78,7 +78,7 @@ fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) 
     let Condition::Applied { index, .. } = wait.condition else { return None };
     let reports = young(wait, view, fresh).ok()?;
     let has = |node: &&NodeView| node.last.is_none_or(|last| last.index >= index);
-    let why = view::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
+    let why = availability::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
     Some(Refused::new(
         RefusalCode::NoLeader,
         format!("the condition cannot be met: no node has entry {index}, and {why}"),

@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::requests::Ask;
 use crate::model::exchange::Fault;
+use crate::model::request::ControlRequest;
 use crate::model::{ActiveFault, ClockRate, LinkRule, LinkState, Links, Operation, Target, grammar};
 use crate::raft::{Epoch, NodeId};
 use crate::session::member::MemberState;
@@ -44,8 +46,8 @@ struct Placed {
 /// A fault that this session has injected.
 #[derive(Clone, Debug)]
 pub(super) struct OwnFault {
-    pub(super) number: u64,
-    pub(super) text: String,
+    number: u64,
+    text: String,
     /// The fault's link rules, each for one directed link.
     links: Vec<(Links, LinkRule)>,
     disk_delay_us: Option<u64>,
@@ -122,17 +124,49 @@ impl OwnFault {
 
 #[derive(Debug, Default)]
 pub(super) struct OwnFaults {
-    numbers: u64,
-    pub(super) all: Vec<OwnFault>,
+    last_number: u64,
+    all: Vec<OwnFault>,
+    /// The time at which the nodes last confirmed that a fault was healed.
+    healed_at: Option<Instant>,
 }
 
 impl OwnFaults {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.all.clear();
+    }
+
+    pub(super) fn numbers(&self) -> Vec<u64> {
+        self.all.iter().map(|fault| fault.number).collect()
+    }
+
+    pub(super) const fn healed_at(&self) -> Option<Instant> {
+        self.healed_at
+    }
+
+    pub(super) const fn record_heal(&mut self, now: Instant) {
+        self.healed_at = Some(now);
+    }
+
+    /// Forgets the given faults, and returns the requests that heal them on the nodes.
+    pub(super) fn remove(&mut self, numbers: &[u64]) -> Vec<Ask> {
+        let mut asks = Vec::new();
+        for fault in self.all.extract_if(.., |fault| numbers.contains(&fault.number)) {
+            let request = ControlRequest::HealFault { fault: fault.number };
+            asks.extend(fault.nodes.iter().map(|node| (*node, request.clone(), None)));
+        }
+        asks
+    }
+
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
-        self.numbers += 1;
+        self.last_number += 1;
         let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, nodes } = spec;
         self.all.push(OwnFault {
-            number: self.numbers,
+            number: self.last_number,
             text,
             links,
             disk_delay_us,
@@ -143,7 +177,7 @@ impl OwnFaults {
             placed: BTreeMap::new(),
             settling: true,
         });
-        self.numbers
+        self.last_number
     }
 
     /// Returns whether any of the session's faults contains this link rule.
@@ -153,11 +187,6 @@ impl OwnFaults {
 
     pub(super) fn get(&mut self, number: u64) -> Option<&mut OwnFault> {
         self.all.iter_mut().find(|fault| fault.number == number)
-    }
-
-    pub(super) fn remove(&mut self, number: u64) -> Option<OwnFault> {
-        let place = self.all.iter().position(|fault| fault.number == number)?;
-        Some(self.all.remove(place))
     }
 
     /// Forgets the faults that have expired or that another console has healed.
@@ -333,25 +362,30 @@ pub(super) fn touched(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
 pub(super) struct Reported {
     /// Maps each fault's `(session, number)` to its display number and the time it was first seen.
     seen: BTreeMap<(u128, u64), (u64, u64)>,
-    numbers: u64,
+    last_number: u64,
+    active: Vec<ActiveFault>,
 }
 
 impl Reported {
+    pub(super) fn active(&self) -> &[ActiveFault] {
+        &self.active
+    }
+
     /// Merges the faults that the nodes report. Returns the active faults, and a message for each
     /// fault that appeared or was healed.
     pub(super) fn merge(
         &mut self,
         session: u128,
         states: &[Arc<MemberState>],
-        old: &[ActiveFault],
+
         now_us: u64,
     ) -> (Vec<ActiveFault>, Vec<String>) {
         let mut merged: BTreeMap<(u128, u64), ActiveFault> = BTreeMap::new();
         for (node, fault) in states.iter().flat_map(|state| state.faults.iter().map(|fault| (state.id, fault))) {
             let key = (fault.session, fault.number);
             let (number, since_us) = *self.seen.entry(key).or_insert_with(|| {
-                self.numbers += 1;
-                (self.numbers, now_us)
+                self.last_number += 1;
+                (self.last_number, now_us)
             });
             let left_us = fault.left_ms.saturating_mul(1_000);
             let active = merged.entry(key).or_insert_with(|| ActiveFault {
@@ -374,8 +408,9 @@ impl Reported {
         let has = |list: &[ActiveFault], fault: &ActiveFault| {
             list.iter().any(|one| (one.number, &one.text) == (fault.number, &fault.text))
         };
+        let old = std::mem::replace(&mut self.active, faults.clone());
         let went = old.iter().filter(|fault| !has(&faults, fault)).map(|fault| format!("healed: {}", fault.text));
-        let came = faults.iter().filter(|fault| !has(old, fault)).map(|fault| fault.text.clone());
+        let came = faults.iter().filter(|fault| !has(&old, fault)).map(|fault| fault.text.clone());
         let told = went.chain(came).collect();
         (faults, told)
     }

@@ -31,24 +31,22 @@ const QUIET_DEMO_EVERY: Duration = Duration::from_millis(200);
 impl Hub {
     /// Returns the time until the next view while the cluster is not idle.
     pub(super) fn view_interval(&self) -> Duration {
-        if !self.statuses.is_empty() || !self.steps.is_empty() {
+        if self.pending.is_urgent() {
             return VIEW_WHEN_ASKED;
         }
-        let view = self.published.borrow();
+        let view = self.publisher.latest();
         let is_quiet = view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && insight::is_quiet(&view);
         if is_quiet { QUIET_DEMO_EVERY } else { VIEW_EVERY }
     }
 
     /// If the cluster is idle, returns a future for each node that resolves on new activity.
     fn news_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
-        let is_asked = !self.waits.is_empty() || !self.statuses.is_empty() || !self.pending.is_empty();
-        // Each in-flight request to the nodes holds a clone of the sender.
-        let is_asking = self.continuations.strong_count() > 1;
-        if is_asked || is_asking || !self.spec.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
+        let is_busy = self.pending.prevents_idle() || self.continuations.has_in_flight();
+        if is_busy || !self.spec.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
             return None;
         }
         let news: Vec<_> = self.nodes.all().iter().map(|node| node.handle.news()).collect::<Option<_>>()?;
-        if news.is_empty() || !insight::is_idle(&self.published.borrow()) {
+        if news.is_empty() || !insight::is_idle(&self.publisher.latest()) {
             self.busy_at = self.clock.now();
             return None;
         }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::faults::{Changed, FaultSpec, each, is_same_sort, single_links, touched};
-use super::operations::{Answers, Ask, Begun, Progress, refusals, together};
+use super::operations::{Begun, Progress};
+use super::requests::{Answers, Ask, refusals, together};
 use super::targets::Sides;
 use super::{ANSWER_WITHIN, FaultsLast, Hub};
 use crate::model::exchange::NodeReply;
@@ -50,7 +51,7 @@ const fn is_early((_, answer): &(NodeId, Answered)) -> bool {
 impl Hub {
     /// Renews the session's faults, and installs them on nodes that lack them.
     pub(super) fn keep_faults(&mut self) {
-        if self.own.all.is_empty() {
+        if self.own.is_empty() {
             return;
         }
         let now = self.clock.now();
@@ -81,7 +82,7 @@ impl Hub {
     /// In a cluster that the console started, only this session adds rules. Rules that the session
     /// has healed are therefore filtered out of stale reports.
     pub(super) fn links(&self, states: &[Arc<MemberState>]) -> Vec<LinkState> {
-        let healed_at = self.healed_at.filter(|_| self.capabilities.is_own);
+        let healed_at = self.own.healed_at().filter(|_| self.capabilities.is_own);
         let mut links = Vec::new();
         for state in states {
             let is_current = healed_at.is_none_or(|at| self.nodes.is_current(state.id, at));
@@ -96,7 +97,7 @@ impl Hub {
 
     /// Publishes a new view after the nodes have confirmed that a fault is healed.
     fn publish_healed(&mut self) {
-        self.healed_at = Some(self.clock.now());
+        self.own.record_heal(self.clock.now());
         self.publish();
     }
 
@@ -124,7 +125,7 @@ impl Hub {
             let changed =
                 self.own.thin_links(None, now, |from, to, had| links.covers(from, to) && is_same_sort(had, rule));
             let there = {
-                let view = self.published.borrow();
+                let view = self.publisher.latest();
                 let ids: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
                 let is_there = |from, to| view.rules_on(from, to).any(|had| is_same_sort(had, rule));
                 ids.iter().any(|from| ids.iter().any(|to| links.covers(*from, *to) && is_there(*from, *to)))
@@ -169,7 +170,7 @@ impl Hub {
             let changed = self.own.thin_disks(None, &nodes, now);
             let slows =
                 |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.iter().any(|it| nodes.contains(it));
-            let there = self.faults.iter().any(slows);
+            let there = self.reported_faults.active().iter().any(slows);
             return self.end_own(id, changed, there, &Operation::Heal, done);
         }
         let spec = FaultSpec { text, disk_delay_us: Some(delay_us), nodes, ..FaultSpec::default() };
@@ -210,7 +211,7 @@ impl Hub {
                 let skewed = grammar::parse(text).ok();
                 matches!(skewed, Some(Operation::SkewClock { node: Target::Node(node), .. }) if nodes.contains(&node))
             };
-            let there = self.faults.iter().any(|fault| fault.text.split("; ").any(is_one));
+            let there = self.reported_faults.active().iter().any(|fault| fault.text.split("; ").any(is_one));
             let list: Vec<_> = nodes.iter().copied().collect();
             let done = format!("the clock of {} is back to normal speed", format_node_ids(&list));
             return self.end_own(id, changed, there, &Operation::Heal, done);
@@ -249,7 +250,7 @@ impl Hub {
         let NewFault { spec, target, ends_cuts, done } = new;
         let FaultSpec { links, disk_delay_us, clock_rate, nodes: all, .. } = spec.clone();
         let takes_quorum = {
-            let view = self.published.borrow();
+            let view = self.publisher.latest();
             impact::leaves_no_majority(&view.members, &view.links, &links)
         };
         let usual = if takes_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
@@ -338,12 +339,8 @@ impl Hub {
 
     /// Heals and forgets the given faults of this session.
     pub(super) fn heal_own(&mut self, numbers: &[u64]) -> impl Future<Output = Answers> + Send + use<> {
-        let faults: Vec<_> = numbers.iter().filter_map(|number| self.own.remove(*number)).collect();
-        let asks = faults.iter().flat_map(|fault| {
-            let request = ControlRequest::HealFault { fault: fault.number };
-            fault.nodes.iter().map(move |node| (*node, request.clone(), None))
-        });
-        self.ask_nodes(self.heal_crashed(asks.collect()), ANSWER_WITHIN)
+        let asks = self.own.remove(numbers);
+        self.ask_nodes(self.heal_crashed(asks), ANSWER_WITHIN)
     }
 
     /// Sends the heal requests that target crashed local nodes, and returns the remaining requests.
@@ -357,7 +354,7 @@ impl Hub {
     }
 
     pub(super) fn heal(&mut self, id: OperationId) {
-        self.own.all.clear();
+        self.own.clear();
         let asks = self.members().ids().iter().map(|node| (*node, ControlRequest::HealAll, None)).collect();
         let asked = self.ask_nodes(self.heal_crashed(asks), ANSWER_WITHIN);
         self.later(asked, move |hub, answers: Answers| {

@@ -3,9 +3,11 @@
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
+use super::Hub;
 use super::clients::Clients;
+use super::operations::Progress;
 use crate::machine::CommandSet;
-use crate::model::{Answer, LoadView};
+use crate::model::{Answer, LoadView, OperationId};
 use crate::node::ClientOutcome;
 use crate::util::sync::lock;
 
@@ -14,12 +16,12 @@ const LOAD_WAITING_MAX: u64 = 1_024;
 
 /// The number of load commands with each outcome.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LoadCount {
-    pub(super) applied: u64,
-    pub(super) not_applied: u64,
-    pub(super) unknown: u64,
+struct LoadCount {
+    applied: u64,
+    not_applied: u64,
+    unknown: u64,
     /// The number of commands skipped because too many were in flight.
-    pub(super) held_back: u64,
+    held_back: u64,
 }
 
 impl fmt::Display for LoadCount {
@@ -35,6 +37,8 @@ impl fmt::Display for LoadCount {
 
 /// A running load generator, which stops when dropped.
 pub(super) struct Load {
+    /// The operation that started the load. A timed load answers it at the end.
+    id: OperationId,
     per_second: u32,
     until_us: Option<u64>,
     task: tokio::task::JoinHandle<()>,
@@ -43,7 +47,8 @@ pub(super) struct Load {
 impl Load {
     /// Starts submitting `per_second` commands per second of cluster time. Calls `finished` with
     /// the totals at the end.
-    pub(super) fn start(
+    fn start(
+        id: OperationId,
         clients: Clients,
         commands: &'static dyn CommandSet,
         per_second: u32,
@@ -53,7 +58,7 @@ impl Load {
         let started_us = clients.now_us();
         let until_us = duration_us.map(|duration_us| started_us + duration_us);
         let task = tokio::spawn(async move {
-            let count = Arc::new(Mutex::new((LoadCount::default(), 0_u64)));
+            let count = Arc::new(Mutex::new(LoadCount::default()));
             let mut requests = tokio::task::JoinSet::new();
             let mut sent = 0_u64;
             while until_us.is_none_or(|until_us| due_us(started_us, sent, per_second) < until_us) {
@@ -62,13 +67,13 @@ impl Load {
                 sent += 1;
                 while requests.try_join_next().is_some() {}
                 if requests.len() as u64 >= LOAD_WAITING_MAX {
-                    lock(&count).0.held_back += 1;
+                    lock(&count).held_back += 1;
                     continue;
                 }
                 let (clients, count) = (clients.clone(), Arc::clone(&count));
                 requests.spawn(async move {
                     let answer = clients.submit(commands.generate(number), None, None).await;
-                    let count = &mut lock(&count).0;
+                    let mut count = lock(&count);
                     match answer {
                         Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => count.applied += 1,
                         Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => count.unknown += 1,
@@ -77,10 +82,14 @@ impl Load {
                 });
             }
             while requests.join_next().await.is_some() {}
-            let result = lock(&count).0;
+            let result = *lock(&count);
             finished(result);
         });
-        Self { per_second, until_us, task }
+        Self { id, per_second, until_us, task }
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.task.is_finished()
     }
 
     pub(super) fn view(&self, now_us: u64) -> Option<LoadView> {
@@ -97,4 +106,31 @@ impl Drop for Load {
 
 fn due_us(started_us: u64, number: u64, per_second: u32) -> u64 {
     started_us + number * 1_000_000 / u64::from(per_second.max(1))
+}
+
+impl Hub {
+    pub(super) fn start_load(&mut self, id: OperationId, per_second: u32, duration_us: Option<u64>) -> Progress {
+        let responder = self.events.responder(id);
+        let finished = move |count: LoadCount| {
+            if duration_us.is_some() {
+                responder.spawn(std::future::ready(Answer::Done(count.to_string())));
+            }
+        };
+        // A new load generator replaces the running one.
+        self.end_load();
+        self.load = Some(Load::start(id, self.clients.clone(), self.commands(), per_second, duration_us, finished));
+        match duration_us {
+            Some(_) => Progress::Later,
+            None => Progress::Done(format!("a load of {per_second}/s runs until `load stop`")),
+        }
+    }
+
+    /// Stops the load generator early. Returns whether there was one.
+    pub(super) fn end_load(&mut self) -> bool {
+        let Some(load) = self.load.take() else { return false };
+        if load.until_us.is_some() && !load.is_finished() {
+            self.answer(load.id, Answer::Done("the load was stopped early".into()));
+        }
+        true
+    }
 }

@@ -14,6 +14,7 @@ use crate::model::exchange::{ConnectionState, FollowDetail, Member, NodeEvent, P
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, EngineInfo, MemberLabel, NodeView, Reach, RunState, observation,
 };
+use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::member::{Dial, MemberState, NodeHandle, PolledState, Sighting};
 
@@ -79,7 +80,7 @@ pub(super) struct Nodes {
     /// The newest configuration that the nodes have reported.
     configuration: Option<Configuration>,
     /// The cluster's ID and name, once a node has reported them.
-    pub(super) cluster: Option<(u128, String)>,
+    cluster: Option<(u128, String)>,
     /// The addresses that belong to other clusters, each with its alarm and the time of the last
     /// check.
     foreign: BTreeMap<String, (Alarm, Instant)>,
@@ -91,6 +92,9 @@ pub(super) struct Nodes {
     /// The node that reports applied client commands.
     reporter: Option<NodeId>,
     has_changed: bool,
+    traffic: Rate,
+    /// The total bytes transferred when the throughput was last measured.
+    traffic_before: u64,
 }
 
 impl Nodes {
@@ -111,6 +115,8 @@ impl Nodes {
             crashed: BTreeMap::new(),
             reporter: None,
             has_changed: false,
+            traffic: Rate::default(),
+            traffic_before: 0,
         };
         for address in addresses {
             nodes.open(address);
@@ -126,6 +132,14 @@ impl Nodes {
         handle.follow(self.detail);
         let sighting = handle.sighting();
         self.open.push(Node { address: address.to_owned(), handle, sighting, ahead_us: None });
+    }
+
+    pub(super) fn listed(&self) -> &[String] {
+        &self.listed
+    }
+
+    pub(super) const fn cluster(&self) -> Option<&(u128, String)> {
+        self.cluster.as_ref()
     }
 
     pub(super) fn all(&self) -> &[Node] {
@@ -410,7 +424,7 @@ impl Nodes {
 
     /// Returns the bytes transferred over all connections, or `None` if all nodes are in this
     /// process.
-    pub(super) fn bytes(&self) -> Option<u64> {
+    fn bytes(&self) -> Option<u64> {
         let remote = self.open.iter().map(|node| &node.sighting).filter(|sighting| sighting.is_remote);
         remote.map(|sighting| sighting.bytes).reduce(u64::saturating_add)
     }
@@ -543,16 +557,14 @@ impl Nodes {
     pub(super) fn is_current(&self, node: NodeId, moment: Instant) -> bool {
         self.live(node).and_then(|node| node.sighting.current_at).is_some_and(|at| at > moment)
     }
-}
 
-impl super::Hub {
     /// Returns the session's network throughput, or `None` if all nodes are in this process.
-    pub(super) fn bytes_per_second(&mut self) -> Option<u64> {
-        let bytes = self.nodes.bytes()?;
+    pub(super) fn bytes_per_second(&mut self, now: Instant) -> Option<u64> {
+        let bytes = self.bytes()?;
         // The total can decrease, because closed connections no longer count.
         self.traffic.add(bytes.saturating_sub(self.traffic_before));
         self.traffic_before = bytes;
-        let real_us = self.real_us();
+        let real_us = self.since_us(now);
         Some(self.traffic.per_second(real_us) as u64)
     }
 }

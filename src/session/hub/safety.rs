@@ -3,14 +3,15 @@
 //! The checker uses the regular reports, so it works in the same way for in-process, child and
 //! remote nodes. A missing report reduces the coverage, unless the node is known not to be running.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use super::Hub;
 use super::nodes::Nodes;
 use crate::check::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::model::{
-    Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_US, SafetyVerdict,
-    SafetyView,
+    Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_US, SafetyRule,
+    SafetyVerdict, SafetyView,
 };
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
@@ -20,53 +21,67 @@ use crate::util::units::seconds;
 /// The session's safety checker, shared with its clients.
 pub(super) type SharedJudge = Arc<Mutex<LiveChecker>>;
 
-/// Passes each node's latest report to the checker, including the final reports of stopped nodes.
-pub(super) fn look(judge: &SharedJudge, nodes: &Nodes, now_us: u64) {
-    let mut judge = lock(judge);
-    judge.set_now(now_us);
-    judge.retain_roles(|node| nodes.direct(node).is_some());
-    for node in nodes.all().iter().filter(|node| node.is_direct()) {
-        if let Some(state) = &node.sighting.state
-            && let (Some(polled), Some(report)) = (&state.polled, &state.report)
-            && let Some(term) = report.term
-        {
-            let position = PolledPosition {
-                group: polled.group,
-                route: xxhash_rust::xxh3::xxh3_64(node.address.as_bytes()),
-                epoch: report.epoch,
-                role: report.role,
-                term,
-                commit: report.commit,
-            };
-            judge.position(state.id, &position);
-        }
-    }
-    for state in nodes.all().iter().filter_map(|node| node.sighting.state.as_deref()) {
-        for alarm in &state.alarms {
-            if let AlarmKind::Violation { evidence } = &alarm.kind {
-                judge.record_halt(alarm.about, evidence);
-            }
-        }
-        if let Some(own) = &state.own {
-            judge.report(&SafetyReport {
-                status: &own.status,
-                log_hashes: &own.facts.hashes,
-                acknowledged: own.facts.acknowledged,
-                at_us: state.now_us,
-            });
-        }
-    }
+/// Runs the live safety checker of a session.
+#[derive(Default)]
+pub(super) struct SafetyMonitor {
+    judge: SharedJudge,
+    /// The rules whose violation has already been emitted as an event.
+    announced: BTreeSet<SafetyRule>,
 }
 
-/// Passes a node's event to the checker.
-pub(super) fn happened(judge: &SharedJudge, event: &ClusterEvent) {
-    if let ClusterEventKind::Node { node, event } = &event.what {
-        lock(judge).event(*node, event);
+impl SafetyMonitor {
+    pub(super) const fn judge(&self) -> &SharedJudge {
+        &self.judge
+    }
+
+    /// Passes each node's latest report to the checker, including the final reports of stopped nodes.
+    pub(super) fn record_reports(&self, nodes: &Nodes, now_us: u64) {
+        let mut judge = lock(&self.judge);
+        judge.set_now(now_us);
+        judge.retain_roles(|node| nodes.direct(node).is_some());
+        for node in nodes.all().iter().filter(|node| node.is_direct()) {
+            if let Some(state) = &node.sighting.state
+                && let (Some(polled), Some(report)) = (&state.polled, &state.report)
+                && let Some(term) = report.term
+            {
+                let position = PolledPosition {
+                    group: polled.group,
+                    route: xxhash_rust::xxh3::xxh3_64(node.address.as_bytes()),
+                    epoch: report.epoch,
+                    role: report.role,
+                    term,
+                    commit: report.commit,
+                };
+                judge.position(state.id, &position);
+            }
+        }
+        for state in nodes.all().iter().filter_map(|node| node.sighting.state.as_deref()) {
+            for alarm in &state.alarms {
+                if let AlarmKind::Violation { evidence } = &alarm.kind {
+                    judge.record_halt(alarm.about, evidence);
+                }
+            }
+            if let Some(own) = &state.own {
+                judge.report(&SafetyReport {
+                    status: &own.status,
+                    log_hashes: &own.facts.hashes,
+                    acknowledged: own.facts.acknowledged,
+                    at_us: state.now_us,
+                });
+            }
+        }
+    }
+
+    /// Passes a node's event to the checker.
+    pub(super) fn record_event(&self, event: &ClusterEvent) {
+        if let ClusterEventKind::Node { node, event } = &event.what {
+            lock(&self.judge).event(*node, event);
+        }
     }
 }
 
 /// Passes the result of a client operation to the checker.
-pub(super) fn ended(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
+pub(super) fn record_result(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
     let (end, node) = match answer {
         Answer::Client { outcome, node, .. } => {
             let end = match outcome {
@@ -126,12 +141,12 @@ fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
 impl Hub {
     /// Adds the safety verdicts to a view. Each violation also raises an alarm and emits an event.
     pub(super) fn add_board(&mut self, view: &mut ClusterView) {
-        view.safety = board(&self.judge, view);
+        view.safety = board(&self.safety.judge, view);
         for line in view.safety.violations() {
             let SafetyVerdict::Violated { evidence, node, at_us } = &line.verdict else { continue };
             let anybody = || view.leader().or_else(|| view.nodes.first()).map(|node| node.id);
             let Some(node) = node.or_else(anybody) else { continue };
-            if self.violations_told.insert(line.rule) {
+            if self.safety.announced.insert(line.rule) {
                 let note = format!("SAFETY VIOLATED, {}: {evidence}", line.rule.name());
                 self.tell(ClusterEventKind::Note { node, note });
             }

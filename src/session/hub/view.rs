@@ -1,74 +1,194 @@
-//! Detects when waiting for a leader or a node is futile until the user intervenes.
-//!
-//! These checks use only the reported state of the cluster, and ignore pending operations.
+//! Merges the nodes' reports into one view of the cluster, and publishes it.
 
-use crate::model::{AlarmKind, ClusterView, ConnectFailure, RunState, SessionMode};
-use crate::raft::{NodeId, format_node_ids};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// Clients stop waiting for a node that has been unreachable for this many microseconds.
-const GONE_AFTER_US: u64 = 1_000_000;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
-/// Returns the reason why no leader can be elected until the user restarts a node, heals the
-/// network or resumes the clock. Always returns `None` for a remote cluster, which others may
-/// repair.
-#[must_use]
-pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
-    if view.session.mode != SessionMode::Own {
-        return None;
-    }
-    if view.stopped {
-        return Some("the cluster's clock is stopped: resume it first".into());
-    }
-    let (mut up, mut down, mut paused) = (Vec::new(), Vec::new(), Vec::new());
-    for node in view.nodes.iter().filter(|node| view.members.is_voter(node.id)) {
-        match &node.run_state {
-            state if is_down(state) => down.push(node.id),
-            RunState::Paused => paused.push(node.id),
-            _ => up.push(node.id),
+use super::alarms::mark_halted;
+use super::{Hub, divergence};
+use crate::insight::{Findings, History, Scorekeeper};
+use crate::model::{
+    ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
+    SessionView,
+};
+use crate::transport::address::is_loopback;
+
+/// The view is published at least this often, so that the displayed ages keep advancing.
+const VIEW_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
+
+/// Holds the published view, and the history and forecasts that are added to each new one.
+pub(super) struct Publisher {
+    sender: watch::Sender<Arc<ClusterView>>,
+    published_at: Instant,
+    version: u64,
+    history: History,
+    findings: Findings,
+    score: Scorekeeper,
+}
+
+impl Publisher {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            sender: watch::Sender::new(Arc::default()),
+            published_at: now,
+            version: 0,
+            history: History::default(),
+            findings: Findings::default(),
+            score: Scorekeeper::default(),
         }
     }
-    let (all, quorum) = (view.members.voters().len(), view.quorum());
-    if !view.members.is_majority(|voter| up.contains(&voter)) {
-        let are = |nodes: &[NodeId], what: &str| {
-            let are = if let [_] = nodes { "is" } else { "are" };
-            (!nodes.is_empty()).then(|| format!("{} {are} {what}, ", format_node_ids(nodes)))
+
+    pub(super) fn latest(&self) -> Arc<ClusterView> {
+        self.sender.borrow().clone()
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<Arc<ClusterView>> {
+        self.sender.subscribe()
+    }
+
+    /// Returns whether the view is old enough to be republished even if nothing has changed.
+    pub(super) fn is_stale(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.published_at) >= VIEW_AT_LEAST_EVERY
+    }
+
+    pub(super) const fn history_mut(&mut self) -> &mut History {
+        &mut self.history
+    }
+
+    pub(super) fn record_event(&mut self, event: &Arc<ClusterEvent>) {
+        self.history.event(event);
+        self.score.event(event);
+    }
+
+    /// Predicts the effect of an operation, so that later views can score the prediction.
+    pub(super) fn begin_forecast(&mut self, id: OperationId, operation: &Operation) -> Option<PastForecast> {
+        self.score.begins(id, &self.sender.borrow(), operation)
+    }
+
+    /// Withdraws the forecast of an operation that was refused.
+    pub(super) fn cancel_forecast(&mut self, id: OperationId) {
+        self.score.refused(id);
+    }
+}
+
+impl Hub {
+    /// Reads the latest state of the nodes, and publishes a new view.
+    pub(super) fn publish(&mut self) {
+        self.look();
+        let mut view = self.build_view();
+        if let Some(outage) = self.publisher.history.see(&mut view) {
+            self.tell(ClusterEventKind::Outage(outage));
+        }
+        if let Some(past) = self.publisher.score.see(&mut view) {
+            self.tell_forecast(&past);
+        }
+        // In a cluster that the console started, the injected faults are known and need not be
+        // inferred.
+        if !(self.capabilities.is_own && view.is_polled()) {
+            for (node, note) in self.publisher.findings.see(&view) {
+                self.tell(ClusterEventKind::Note { node, note });
+            }
+        }
+        self.emit_run_states(&view);
+        self.publisher.published_at = self.clock.now();
+        self.publisher.sender.send_replace(Arc::new(view));
+    }
+
+    pub(super) fn masks_values(&self) -> bool {
+        let found = self.nodes.all().iter().map(|node| node.address.as_str());
+        let mut addresses = self.nodes.listed().iter().map(String::as_str).chain(found);
+        self.capabilities.clients.is_yes()
+            && self.spec.mask_values.unwrap_or_else(|| addresses.any(|address| !is_loopback(address)))
+    }
+
+    fn build_view(&mut self) -> ClusterView {
+        self.publisher.version += 1;
+        let mut nodes = self.node_views();
+        let members = self.nodes.configuration(&nodes);
+        nodes.retain(|node| !members.has_removed(node.id));
+        for node in &mut nodes {
+            node.is_learner = !members.voters().is_empty() && !members.is_voter(node.id);
+        }
+        let states = self.nodes.states();
+        let (now_us, stopped) = self.clock.cluster_now();
+        let (mut faults, told) = self.reported_faults.merge(self.spec.session, &states, now_us);
+        if self.capabilities.is_own {
+            // In a cluster that the console started, all faults belong to this session and never
+            // expire.
+            for fault in &mut faults {
+                (fault.left_us, fault.by) = (None, None);
+            }
+        }
+        for what in told {
+            self.tell(ClusterEventKind::Faults { what });
+        }
+        let links = self.links(&states);
+        let alarms = self.look_for_alarms(&states, members.voters(), now_us);
+        mark_halted(&mut nodes, &alarms);
+        let identities = || self.nodes.all().iter().filter_map(|node| node.sighting.identity.as_ref());
+        let chaos = identities().any(|identity| identity.chaos);
+        let chaos_allowed = identities().any(|identity| identity.chaos_allowed);
+        let dropped = states.iter().fold(self.events.missed(), |sum, state| sum.saturating_add(state.dropped_details));
+        let origin = self.launcher.origin();
+        let cluster = self.nodes.cluster();
+        let name = cluster.map_or(origin.name, |(_, name)| name.clone());
+        let mut view = ClusterView {
+            branch: String::new(),
+            version: self.publisher.version,
+            name,
+            engine: Arc::clone(&self.spec.engine),
+            now_us,
+            real_us: self.real_us(),
+            unix_us: self.clock.unix_us(),
+            pace: origin.pace,
+            stopped,
+            seed: origin.seed,
+            nodes,
+            members,
+            faults,
+            links,
+            load: self.load.as_ref().and_then(|load| load.view(now_us)),
+            clients: self.clients.view(now_us),
+            data_dir: origin.data_dir,
+            dropped_details: dropped,
+            alarms,
+            safety: SafetyView::default(),
+            session: SessionView {
+                hosting: origin.hosting,
+                mode: self.mode(),
+                may: self.max_access(),
+                chaos_allowed,
+                chaos,
+                values_masked: self.masks_values(),
+                console_bytes_per_second: self.nodes.bytes_per_second(self.clock.now()),
+            },
+            past: Arc::default(),
+            forecast_log: Arc::default(),
         };
-        let why = [are(&down, "down"), are(&paused, "paused")].into_iter().flatten().collect::<String>();
-        let first = if down.is_empty() { "unpause" } else { "restart" };
-        return Some(format!("{why}and a majority of {all} is {quorum}: {first} first"));
+        self.add_board(&mut view);
+        divergence::update_safety(&mut view, &states);
+        view
     }
-    let reaches = |node: NodeId, other: NodeId| up.contains(&other) && view.are_connected(node, other);
-    (!up.iter().any(|node| view.members.is_majority(|other| reaches(*node, other))))
-        .then(|| format!("no node reaches a majority, which is {quorum} of {all}: heal first"))
-}
 
-/// Returns the reason why a node is unavailable, unless it may respond soon.
-#[must_use]
-pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
-    match &view.node(node)?.run_state {
-        state if is_down(state) => Some(format!("{node} is down: restart it first")),
-        RunState::Paused => Some(format!("{node} is paused: unpause it first")),
-        RunState::Unreachable { since_us, why } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
-            Some(format!("{node} cannot be reached: {why}"))
+    fn node_views(&mut self) -> Vec<NodeView> {
+        let mut views = self.nodes.views(self.clock.now());
+        for id in self.launcher.nodes() {
+            if !views.iter().any(|view| view.id == id) {
+                views.push(NodeView::new(id, RunState::Starting, None));
+            }
         }
-        _ => None,
+        views.sort_by_key(|view| view.id);
+        let masks_values = self.masks_values();
+        for view in &mut views {
+            if masks_values {
+                view.tail = Arc::default();
+            }
+            if let Some(run_state) = self.launcher.process_status().and_then(|status| status.run_state(view)) {
+                view.run_state = run_state;
+            }
+        }
+        views
     }
-}
-
-/// Returns a message if a rejected token or data directory may explain why no leader is found.
-pub(super) fn refusal(view: &ClusterView) -> Option<String> {
-    let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.reach.as_ref()?.failure?) {
-        (RunState::Unreachable { why, .. }, ConnectFailure::Denied) => {
-            Some(format!("{} refuses this client: {why}", node.id))
-        }
-        _ => None,
-    });
-    denied.or_else(|| {
-        let node = view.alarms.iter().find(|alarm| alarm.kind == AlarmKind::DataDirectory)?.about;
-        Some(format!("no leader was found, and peers refuse the data directory of {node}; run `why` for details"))
-    })
-}
-
-const fn is_down(state: &RunState) -> bool {
-    matches!(state, RunState::Crashed { .. } | RunState::Halted { .. })
 }

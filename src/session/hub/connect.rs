@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Hub, nodes, operations, other_clusters};
+use super::{Hub, nodes, other_clusters, requests};
 use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
@@ -52,7 +52,7 @@ impl Hub {
             let nobody = states.iter().all(|(_, state)| state.finds_nobody());
             let waited = self.clock.now().saturating_duration_since(self.started);
             if refused || nobody && waited > NOBODY_FOR || waited > FIRST_ANSWER_WITHIN {
-                let why = operations::each_once(states.iter().filter_map(|(address, state)| match state {
+                let why = requests::each_once(states.iter().filter_map(|(address, state)| match state {
                     ConnectionState::Lost { why, .. } => Some(((*address).clone(), why.clone())),
                     ConnectionState::Connecting => Some(((*address).clone(), "no response".to_owned())),
                     ConnectionState::Live => None,

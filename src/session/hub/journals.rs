@@ -15,7 +15,9 @@ use crate::model::milestones::{JournalEntry, JournalPart, is_milestone};
 use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
+use crate::session::clock::SessionClock;
 use crate::session::member::Answered;
+use crate::transport::time::ClusterDuration;
 
 /// For this many microseconds after the session starts, journals fill in missed live events.
 const FIRST_US: u64 = 10_000_000;
@@ -32,6 +34,15 @@ pub(super) struct Journals {
     under_way: usize,
     /// The notable events that were emitted just after the session started.
     told_first: Vec<Arc<ClusterEvent>>,
+    /// The wall-clock time at which cluster time began, in microseconds since the Unix epoch.
+    began_unix_us: u64,
+}
+
+impl Journals {
+    pub(super) fn new(clock: &dyn SessionClock) -> Self {
+        let uptime = clock.to_real(ClusterDuration::from_micros(clock.cluster_now().0));
+        Self { began_unix_us: clock.unix_us().saturating_sub(uptime.as_micros() as u64), ..Self::default() }
+    }
 }
 
 impl Hub {
@@ -103,9 +114,11 @@ impl Hub {
                 // The node read its clock between the request and now. Any time in that range is
                 // consistent with synchronized clocks.
                 let read_unix_us = part.now_unix_us.max(asked_unix_us).min(self.clock.unix_us());
-                self.history.journal(node, *part, read_unix_us, self.began_unix_us);
+                self.publisher.history_mut().journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }
-            Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => self.history.no_journal(node),
+            Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => {
+                self.publisher.history_mut().no_journal(node)
+            }
             // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {
                 self.journals.asked.insert(node, Some(self.clock.now() + AGAIN_AFTER));

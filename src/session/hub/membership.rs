@@ -37,7 +37,7 @@ const UNDER_WAY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 impl Hub {
     pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> Begun {
-        if self.published.borrow().is_polled() {
+        if self.publisher.latest().is_polled() {
             let why = if self.capabilities.is_own {
                 "the members of this cluster are fixed: choose their number with --nodes"
             } else {
@@ -51,7 +51,7 @@ impl Hub {
             let why = "this console starts the nodes and assigns their addresses, so you cannot set one";
             return Err(Refused::new(RefusalCode::Unsupported, why));
         }
-        let mut plan = MemberPlan::of(&self.published.borrow().clone(), operation)?;
+        let mut plan = MemberPlan::of(&self.publisher.latest(), operation)?;
         if !self.capabilities.is_own {
             self.check_address(operation, &plan.before)?;
         }
@@ -60,7 +60,7 @@ impl Hub {
         }
         let (removed, done) = (plan.removed, format!("{}; {}", done(operation), plan.tolerance()));
         let done = if plan.steps.is_empty() { format!("nothing to change: {done}") } else { done };
-        let changed = carry_out(plan, self.clients.clone(), self.published.subscribe(), Arc::clone(&self.clock));
+        let changed = carry_out(plan, self.clients.clone(), self.publisher.subscribe(), Arc::clone(&self.clock));
         self.later(changed, move |hub, result: Result<(), Refused>| {
             if result.is_ok()
                 && let Some(removed) = removed

@@ -1,0 +1,173 @@
+//! Numbers the events of a session, and sends them and the answers to the console.
+//!
+//! Events are dropped if the console falls behind, which leaves a gap in their numbers. Answers
+//! wait for space instead.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+
+use super::Hub;
+use crate::insight;
+use crate::model::{
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, Judgement, Observation, OperationId, PastForecast, RunState,
+};
+use crate::raft::{Index, NodeId};
+
+/// The capacity of the channel that carries events and answers to the session.
+const OBSERVATIONS_MAX: usize = 8_192;
+
+/// The stream of events and answers from the hub to the console.
+pub(super) struct EventStream {
+    sender: mpsc::Sender<Observation>,
+    /// The console's end of the stream, which is kept here until the session starts.
+    receiver: Option<mpsc::Receiver<Observation>>,
+    last_number: u64,
+    /// The number of events that never reached the console.
+    missed: u64,
+    /// The log index of the last applied command that was emitted.
+    last_applied: Index,
+    /// The last run state that was emitted for each node.
+    run_states: BTreeMap<NodeId, RunState>,
+}
+
+impl EventStream {
+    pub(super) fn new() -> Self {
+        let (sender, receiver) = mpsc::channel(OBSERVATIONS_MAX);
+        Self {
+            sender,
+            receiver: Some(receiver),
+            last_number: 0,
+            missed: 0,
+            last_applied: Index::ZERO,
+            run_states: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn take_receiver(&mut self) -> mpsc::Receiver<Observation> {
+        self.receiver.take().expect("a hub serves once")
+    }
+
+    pub(super) const fn missed(&self) -> u64 {
+        self.missed
+    }
+
+    /// Counts lost events, and leaves a gap in the event numbers for them.
+    pub(super) fn record_missed(&mut self, count: u64) {
+        // The count comes from a node, so limit it to keep the event numbers from overflowing.
+        let count = count.min(u64::from(u32::MAX));
+        self.missed = self.missed.saturating_add(count);
+        self.last_number = self.last_number.saturating_add(count);
+    }
+
+    /// Returns a handle with which another task can answer an operation.
+    pub(super) fn responder(&self, id: OperationId) -> Responder {
+        Responder { id, sender: self.sender.clone() }
+    }
+
+    /// Sends the final answer of a session, unless the queue is full or closed.
+    pub(super) fn try_answer(&self, id: OperationId, answer: Answer) {
+        let _ = self.sender.try_send(Observation::Answered { id, answer });
+    }
+
+    fn send_event(&mut self, event: Arc<ClusterEvent>) {
+        // Reserve a quarter of the queue for answers.
+        let has_capacity = self.sender.capacity() > OBSERVATIONS_MAX / 4;
+        if !has_capacity || self.sender.try_send(Observation::Event(event)).is_err() {
+            self.missed += 1;
+        }
+    }
+}
+
+/// Answers one operation from outside the hub's task.
+pub(super) struct Responder {
+    id: OperationId,
+    sender: mpsc::Sender<Observation>,
+}
+
+impl Responder {
+    /// Spawns a task that awaits the answer and sends it to the console.
+    pub(super) fn spawn(self, answer: impl Future<Output = Answer> + Send + 'static) {
+        tokio::spawn(async move {
+            let answer = answer.await;
+            // Sending fails only if the session has been dropped.
+            let _ = self.sender.send(Observation::Answered { id: self.id, answer }).await;
+        });
+    }
+}
+
+impl Hub {
+    pub(super) fn on_event(&mut self, event: ClusterEvent) {
+        self.safety.record_event(&event);
+        let ClusterEvent { at_us, mut what, .. } = event;
+        let (masks, commands) = (self.masks_values(), self.commands());
+        if let ClusterEventKind::Applied { index, after, command, .. } = &mut what {
+            // Skip commands that another node has already reported.
+            if *index <= self.events.last_applied {
+                return;
+            }
+            let told = std::mem::replace(&mut self.events.last_applied, *index);
+            if told > Index::ZERO {
+                // Count the commands that were applied while no node was reporting to the console.
+                self.events.record_missed(after.0.saturating_sub(told.0));
+            }
+            if masks {
+                // Mask values at the source, so that no screen or log can leak them.
+                *command = commands.mask_values(command);
+            }
+        }
+        self.tell_at(at_us, what);
+    }
+
+    pub(super) fn tell(&mut self, what: ClusterEventKind) {
+        self.tell_at(self.clock.cluster_now().0, what);
+    }
+
+    /// Emits an event with the forecast for an operation, or with whether the forecast was right.
+    pub(super) fn tell_forecast(&mut self, past: &PastForecast) {
+        let was_right = match past.judged {
+            Some(Judgement::Right { .. }) => Some(true),
+            Some(Judgement::Wrong { .. }) => Some(false),
+            Some(Judgement::Undecided(_)) | None => None,
+        };
+        self.tell(ClusterEventKind::Forecast { what: insight::judged(past), was_right });
+    }
+
+    pub(super) fn tell_at(&mut self, at_us: u64, what: ClusterEventKind) {
+        self.events.last_number += 1;
+        self.busy_at = self.clock.now();
+        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, what });
+        self.publisher.record_event(&event);
+        self.note_first(&event);
+        self.events.send_event(event);
+    }
+
+    pub(super) fn emit_run_states(&mut self, view: &ClusterView) {
+        // Emit run state changes, except during shutdown, when they would look like crashes.
+        for node in &view.nodes {
+            let before = self.events.run_states.get(&node.id);
+            // Emit no event for a node that the console has not reached yet or has no route to.
+            if before.is_none() && (node.run_state == RunState::Connecting || node.indirect().is_out_of_reach) {
+                continue;
+            }
+            let changed =
+                before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
+            if changed && !self.ended {
+                self.events.run_states.insert(node.id, node.run_state.clone());
+                self.tell(ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
+            }
+        }
+    }
+
+    pub(super) fn answer(&mut self, id: OperationId, answer: Answer) {
+        if matches!(answer, Answer::Refused { .. }) {
+            self.publisher.cancel_forecast(id);
+        }
+        let sent = self.events.sender.try_send(Observation::Answered { id, answer });
+        if let Err(TrySendError::Full(Observation::Answered { answer, .. })) = sent {
+            self.events.responder(id).spawn(std::future::ready(answer));
+        }
+    }
+}

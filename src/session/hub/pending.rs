@@ -1,0 +1,255 @@
+//! Tracks the operations that wait for the cluster to reach some state, and answers them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::availability::is_down;
+use super::conditions::{self, Wait};
+use super::{Hub, VIEW_EVERY};
+use crate::insight;
+use crate::model::{Answer, ClusterEvent, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
+use crate::raft::{NodeId, format_node_ids};
+use crate::session::member::MemberState;
+use crate::util::units::duration;
+
+/// How long a status request waits for a report from a running node.
+const STATUS_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// The maximum length of a step, in microseconds of cluster time. It exceeds a typical election
+/// timeout.
+const STEP_US_MAX: u64 = 400_000;
+
+/// The operations that are waiting for reports from the nodes.
+#[derive(Default)]
+pub(super) struct PendingOperations {
+    waits: Vec<Wait>,
+    steps: Vec<Step>,
+    statuses: Vec<StatusRequest>,
+    transitions: Vec<Pending>,
+}
+
+/// A `status` or `why` operation that is waiting for fresh reports.
+struct StatusRequest {
+    id: OperationId,
+    requested_at: Instant,
+    /// The topic of a `why` operation, or `None` for `status`.
+    topic: Option<Topic>,
+}
+
+/// A `step` operation in progress.
+struct Step {
+    id: OperationId,
+    began_us: u64,
+}
+
+/// A crash, restart or leadership transfer that has not completed yet.
+struct Pending {
+    id: OperationId,
+    nodes: Vec<NodeId>,
+    wanted: Wanted,
+}
+
+/// The state that completes a crash, restart or leadership transfer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    /// The launcher is killing the nodes, which must exit by this deadline.
+    Down(Instant),
+    /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
+    Gone(Instant),
+    /// The launcher is starting the nodes, which must be running by this deadline.
+    Up(Instant),
+    /// The leader has confirmed the transfer. The new leader's report is awaited until this
+    /// deadline.
+    Succeeded(Instant),
+    /// The leader has not confirmed the transfer, but a new leader may still appear by this
+    /// deadline.
+    PerhapsSucceeded(Instant),
+}
+
+impl PendingOperations {
+    pub(super) fn add_wait(&mut self, wait: Wait) {
+        self.waits.push(wait);
+    }
+
+    pub(super) fn add_status(&mut self, id: OperationId, requested_at: Instant, topic: Option<Topic>) {
+        self.statuses.push(StatusRequest { id, requested_at, topic });
+    }
+
+    pub(super) fn add_transition(&mut self, id: OperationId, nodes: Vec<NodeId>, wanted: Wanted) {
+        self.transitions.push(Pending { id, nodes, wanted });
+    }
+
+    /// Returns whether a pending operation needs the view to be updated at the highest rate.
+    pub(super) const fn is_urgent(&self) -> bool {
+        !self.statuses.is_empty() || !self.steps.is_empty()
+    }
+
+    /// Returns whether a pending operation keeps the session from becoming idle.
+    pub(super) const fn prevents_idle(&self) -> bool {
+        !self.waits.is_empty() || !self.statuses.is_empty() || !self.transitions.is_empty()
+    }
+}
+
+impl Hub {
+    /// Answers each status request once all running nodes have reported since it was made, so that
+    /// it includes all earlier writes. An unresponsive node is awaited for [`STATUS_WITHIN`].
+    pub(super) fn settle_statuses(&mut self) {
+        if self.pending.statuses.is_empty() {
+            return;
+        }
+        let now = self.clock.now();
+        let view = self.publisher.latest();
+        // Nodes send no new reports while the clock is stopped, so wait only briefly.
+        let within = if view.stopped { VIEW_EVERY } else { STATUS_WITHIN };
+        let running: Vec<_> = view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect();
+        let has_journals = !self.awaits_journals();
+        let (ready, waiting): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.pending.statuses).into_iter().partition(|status| {
+                now.saturating_duration_since(status.requested_at) >= within
+                    || (has_journals && running.iter().all(|node| self.nodes.is_current(*node, status.requested_at)))
+            });
+        self.pending.statuses = waiting;
+        if !ready.is_empty() {
+            self.publish();
+        }
+        for StatusRequest { id, topic, .. } in ready {
+            let view = self.publisher.latest();
+            let answer = match topic {
+                None => Answer::Status(view),
+                Some(topic) => {
+                    let diagnosis = insight::answer(&view, topic);
+                    match diagnosis.refusal() {
+                        Some(code) => Answer::Refused { code, why: diagnosis.sentence() },
+                        None => Answer::Done(diagnosis.with_next_step()),
+                    }
+                }
+            };
+            self.answer(id, answer);
+        }
+    }
+
+    pub(super) fn settle_waits(&mut self) {
+        if self.pending.waits.is_empty() {
+            return;
+        }
+        let view = self.publisher.latest();
+        // While the clock is stopped, old reports are still current.
+        let fresh = |node: NodeId, moment: Instant| view.stopped || self.nodes.is_current(node, moment);
+        let now = self.clock.now();
+        for (id, answer) in conditions::settle(&mut self.pending.waits, &view, now, fresh) {
+            self.answer(id, answer);
+        }
+    }
+
+    /// Answers the crashes, restarts and leadership transfers that have completed or timed out.
+    pub(super) fn settle_pending(&mut self) {
+        if self.pending.transitions.is_empty() {
+            return;
+        }
+        let view = self.publisher.latest();
+        let mut answers = Vec::new();
+        let (launcher, nodes, now) = (&self.launcher, &self.nodes, self.clock.now());
+        self.pending.transitions.retain(|pending| {
+            let states = || pending.nodes.iter().map(|node| (*node, view.node(*node).map(|node| &node.run_state)));
+            let names = format_node_ids(&pending.nodes);
+            let has_ended =
+                |(node, state): (NodeId, Option<&RunState>)| state.is_some_and(is_down) && !launcher.is_alive(node);
+            let answer = match pending.wanted {
+                Wanted::Down(_) if states().all(has_ended) => Answer::Done(format!("{names} crashed")),
+                Wanted::Gone(_) if pending.nodes.iter().all(|node| nodes.has_crashed(*node)) => {
+                    Answer::Done(format!("{names} crashed"))
+                }
+                Wanted::Gone(until) if now >= until => {
+                    let why = format!("{names} confirmed the crash but is still responding");
+                    Refused::new(RefusalCode::AlreadyRunning, why).into()
+                }
+                // The processes have exited, although the view does not show it.
+                Wanted::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
+                    Answer::Done(format!("{names} crashed"))
+                }
+                Wanted::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not exited yet") },
+                Wanted::Down(_) | Wanted::Gone(_) => return true,
+                Wanted::Succeeded(until) | Wanted::PerhapsSucceeded(until) => match nodes.leader() {
+                    Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
+                    _ if now < until => return true,
+                    _ if pending.wanted == Wanted::PerhapsSucceeded(until) => Answer::TimedOut {
+                        why: format!(
+                            "no node has taken over from {names} yet, but the transfer may still complete; see `status`"
+                        ),
+                    },
+                    _ => Answer::Done(format!("{names} has transferred leadership")),
+                },
+                Wanted::Up(until) => {
+                    let failed = states().filter(|(node, _)| !launcher.is_alive(*node));
+                    let failed = failed.filter_map(|(node, state)| match state {
+                        Some(RunState::Halted { why }) => Some((node, why.clone())),
+                        Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
+                        _ => None,
+                    });
+                    if let Some((node, why)) = failed.into_iter().next() {
+                        Refused::new(RefusalCode::Halted, format!("{node} halted: {why}")).into()
+                    } else if states().all(|(_, state)| state == Some(&RunState::Running)) {
+                        let verb = if pending.nodes.len() == 1 { "is" } else { "are" };
+                        Answer::Done(format!("{names} {verb} running"))
+                    } else if now >= until {
+                        let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
+                        let slow: Vec<_> = slow.map(|(node, _)| node).collect();
+                        Answer::TimedOut {
+                            why: format!("no response from {} yet: see its log", format_node_ids(&slow)),
+                        }
+                    } else {
+                        return true;
+                    }
+                }
+            };
+            answers.push((pending.id, answer));
+            false
+        });
+        for (id, answer) in answers {
+            self.answer(id, answer);
+        }
+    }
+
+    /// Answers the pending crashes of nodes that are about to restart. Those operations would
+    /// otherwise see the nodes running again, and time out.
+    pub(super) fn complete_crashes(&mut self, nodes: &[NodeId]) {
+        let is_overtaken = |pending: &mut Pending| {
+            matches!(pending.wanted, Wanted::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
+        };
+        for crash in self.pending.transitions.extract_if(.., is_overtaken).collect::<Vec<_>>() {
+            self.answer(crash.id, Answer::Done(format!("{} crashed", format_node_ids(&crash.nodes))));
+        }
+    }
+
+    /// Resumes the clock until the next event. The nodes keep running until the hub notices that
+    /// event, which takes about 10 ms of real time.
+    pub(super) fn begin_step(&mut self, id: OperationId) {
+        self.pending.steps.push(Step { id, began_us: self.clock.cluster_now().0 });
+        self.stop_clock(false);
+    }
+
+    /// Returns whether a step is in progress and any of the events would be shown to the user.
+    pub(super) fn ends_step(&self, events: &[ClusterEvent]) -> bool {
+        !self.pending.steps.is_empty() && events.iter().any(|event| narrate::sentence(event).is_some())
+    }
+
+    /// Completes all steps if an event occurred, a message was sent, or the time limit was reached.
+    pub(super) fn settle_steps(&mut self, has_happened: bool) {
+        let Some(first) = self.pending.steps.first() else { return };
+        let (now_us, is_stopped) = self.clock.cluster_now();
+        let passed_us = now_us.saturating_sub(first.began_us);
+        let has_sent = |state: &Arc<MemberState>| state.sent.iter().any(|message| message.sent_us > first.began_us);
+        let has_happened = has_happened || self.nodes.states().iter().any(has_sent);
+        if !has_happened && !is_stopped && passed_us < STEP_US_MAX {
+            return;
+        }
+        self.stop_clock(true);
+        self.publish();
+        let but = if has_happened { "" } else { " in which nothing happened" };
+        for Step { id, .. } in std::mem::take(&mut self.pending.steps) {
+            self.answer(id, Answer::Done(format!("stopped after {}{but}", duration(passed_us / 1_000 * 1_000))));
+        }
+    }
+}
