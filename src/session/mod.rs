@@ -12,6 +12,8 @@ pub mod launcher;
 pub mod member;
 mod multiplexer;
 pub mod outcome;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;

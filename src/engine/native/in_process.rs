@@ -611,7 +611,7 @@ impl DiskControl for Tasks {
         }
     }
 
-    /// Does nothing, because an in-process node reports whether its halt was intentional.
+    /// Does nothing, because in-process halts are classified by their `HaltReason` alone.
     fn expect_halt(&mut self, _: &[NodeId]) {}
 }
 

@@ -12,6 +12,8 @@ pub mod processes;
 #[cfg(feature = "console")]
 pub mod simulated;
 mod spec;
+#[cfg(all(test, feature = "console"))]
+mod tests;
 
 pub use in_process::start;
 pub use processes::{ProcessSpec, start as start_processes, trace_file};

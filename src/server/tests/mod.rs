@@ -3,6 +3,8 @@
 mod backup;
 mod control_client;
 mod control_port;
+mod journal;
+mod lease_expiry;
 mod leases;
 mod policy;
 mod state_parts;

@@ -57,7 +57,7 @@ impl Publisher {
         &mut self.history
     }
 
-    pub(super) fn record_event(&mut self, event: &Arc<ClusterEvent>) {
+    pub(super) fn record_event(&mut self, event: &ClusterEvent) {
         self.history.event(event);
         self.score.event(event);
     }

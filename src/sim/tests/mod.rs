@@ -3,6 +3,7 @@
 mod determinism;
 mod elections;
 mod forecasts;
+mod live_checker;
 mod recordings;
 mod regressions;
 mod reported;

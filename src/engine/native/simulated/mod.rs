@@ -502,7 +502,7 @@ mod tests {
         let shared = Arc::clone(&simulated.shared);
         let (mut session, guard) = serve(&spec, simulated);
         let mut done = async |line: &str| {
-            let answer = session.ask(grammar::parse(line).expect("an operation")).await;
+            let answer = session.ask(grammar::parse(line).expect("the operation should parse")).await;
             assert!(matches!(answer, Some(Answer::Done(_) | Answer::Client { .. })), "{line}: {answer:?}");
         };
         for line in ["wait leader", "submit SET k v", "wait converged", "crash n2"] {
@@ -513,7 +513,7 @@ mod tests {
         lock(&shared.inner).start(NodeId(2));
         let mut view = session.view.clone();
         let is_broken = |view: &ClusterView| matches!(view.safety.verdict(), SafetyVerdict::Violated { .. });
-        let broken = view.wait_for(|view| is_broken(view)).await.expect("it lives").clone();
+        let broken = view.wait_for(|view| is_broken(view)).await.expect("the session should be open").clone();
         let is_halted = |node: &NodeView| matches!(node.run_state, RunState::Halted { .. });
         assert!(broken.nodes.iter().all(is_halted), "{:#?}", broken.nodes);
         drop((session, view));

@@ -323,14 +323,14 @@ mod tests {
     }
 
     fn ask(run: &mut Run, line: &str) {
-        let operation = grammar::parse(line).expect("it is an operation");
+        let operation = grammar::parse(line).expect("the operation should parse");
         run.ask(Request::new(ASKED_AGAIN, operation));
     }
 
     #[test]
     fn a_run_that_goes_back_is_what_it_was_then_and_has_the_same_future() {
         for seed in 1..=crate::util::sweep::sweep(1, 4) {
-            let mut run = Run::start(&spec(seed), None).expect("it starts");
+            let mut run = Run::start(&spec(seed), None).expect("the cluster should start");
             let mut chance = Rng::new(seed);
             let lines = [
                 "load 20/s",
@@ -361,10 +361,11 @@ mod tests {
             }
             for _ in 0..6 {
                 let (at_ms, now_us, fingerprint) = then[chance.below(then.len() as u64) as usize];
-                let mut again = Run::start(&spec(seed), None).expect("it starts");
+                let mut again = Run::start(&spec(seed), None).expect("the cluster should start");
                 again.repeat(&run.asked, Moment::Real(at_ms), &mut |_| ());
                 assert_eq!((again.now_us(), again.fingerprint()), (now_us, fingerprint), "seed {seed}, {at_ms} ms");
-                let by_time = checkpoints.run_at(&run.asked, Moment::Cluster(now_us)).expect("it starts");
+                let by_time =
+                    checkpoints.run_at(&run.asked, Moment::Cluster(now_us)).expect("the cluster should start");
                 assert_eq!((by_time.at_ms, by_time.fingerprint()), (at_ms, fingerprint), "seed {seed}, {now_us} us");
                 // Replaying the remaining operations must lead to the same final state.
                 let rest: Vec<_> = run.asked[again.asked.len()..].to_vec();

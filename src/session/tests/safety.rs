@@ -2,10 +2,9 @@
 //!
 //! The checker must report a violation when one of the bugs is enabled, and none otherwise.
 
-use raft_tui::engine::native::Spec;
-use raft_tui::model::{ClusterView, Request, SafetyVerdict, grammar};
-use raft_tui::raft::NodeId;
-
+use crate::engine::native::Spec;
+use crate::model::{ClusterView, Request, SafetyVerdict, grammar};
+use crate::raft::NodeId;
 use crate::support::session::Driven;
 
 /// A fault scenario to run against the cluster.
@@ -35,8 +34,8 @@ fn leader(cluster: &Driven) -> NodeId {
 
 /// Sends an operation without waiting for its answer, which may never come.
 async fn send(cluster: &Driven, line: &str) {
-    let operation = grammar::parse(line).expect("it is an operation");
-    cluster.session.operations.send(Request::new(0, operation)).await.expect("the cluster listens");
+    let operation = grammar::parse(line).expect("the operation should parse");
+    cluster.session.operations.send(Request::new(0, operation)).await.expect("the session should accept requests");
 }
 
 /// Waits for a leader, but tolerates a timeout because a buggy cluster may never elect one.
@@ -100,7 +99,7 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn correct_nodes_stay_safe_under_the_faults_that_show_bugs() {
+async fn correct_nodes_pass_safety_checks_under_faults() {
     let mut cluster = start(1);
     for hardship in ALL {
         for number in 0..2 {
@@ -136,9 +135,9 @@ const FOUND_WITHIN_US: u64 = 60_000_000;
 #[cfg(feature = "mutants")]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a process of its own and the name of a bug"]
-async fn the_chosen_bug_turns_the_board_red() {
-    let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment names a bug");
-    let (_, hardship) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("it is one of five");
+async fn enabled_mutant_violates_a_safety_rule() {
+    let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment should name a mutant");
+    let (_, hardship) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("the mutant should have a scenario");
     crate::support::mutants::activate_from_env();
     let mut cluster = start(u64::from(std::process::id()));
     let mut number = 0;

@@ -4,13 +4,12 @@ use std::fs;
 use std::io::{self, Read};
 use std::time::Duration;
 
-use raft_tui::engine::native::{Disks, Spec};
-use raft_tui::machine::kv::KvStore;
-use raft_tui::machine::{ApplyContext, Bytes, CommandSet, Frozen, StateMachine};
-use raft_tui::model::{Answer, ClusterView, Observation, Request, grammar};
-use raft_tui::node::ClientOutcome;
-use raft_tui::raft::MessageKind;
-
+use crate::engine::native::{Disks, Spec};
+use crate::machine::kv::KvStore;
+use crate::machine::{ApplyContext, Bytes, CommandSet, Frozen, StateMachine};
+use crate::model::{Answer, ClusterView, Observation, Request, grammar};
+use crate::node::ClientOutcome;
+use crate::raft::MessageKind;
 use crate::support::node_dirs::copy;
 use crate::support::session::Driven;
 
@@ -19,7 +18,7 @@ fn fast(nodes: u64) -> Spec {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_elects_and_applies() {
+async fn cluster_elects_leader_and_applies_writes() {
     let mut cluster = Driven::start(fast(5));
     cluster.all_good(&["wait leader", "submit SET a 1", "submit INCR n 5"]).await;
     assert_eq!(cluster.value("read a").await, "1");
@@ -30,7 +29,7 @@ async fn a_cluster_elects_and_applies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crashed_leader_is_replaced_and_catches_up() {
+async fn crashed_leader_is_replaced_and_catches_up() {
     let mut cluster = Driven::start(fast(5));
     cluster.all_good(&["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET a 2"]).await;
     cluster.all_good(&["restart all", "wait converged"]).await;
@@ -39,15 +38,16 @@ async fn a_crashed_leader_is_replaced_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crash_is_answered_although_the_node_is_restarted_at_once() {
+async fn crash_succeeds_despite_immediate_restart() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "wait converged"]).await;
     for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
-        let request = Request::new(id, grammar::parse(line).expect("an operation"));
-        cluster.session.operations.send(request).await.expect("the cluster listens");
+        let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
+        cluster.session.operations.send(request).await.expect("the session should accept requests");
     }
     let answer = loop {
-        if let Observation::Answered { id: 100, answer } = cluster.session.observations.recv().await.expect("it lives")
+        if let Observation::Answered { id: 100, answer } =
+            cluster.session.observations.recv().await.expect("the session should be open")
         {
             break answer;
         }
@@ -57,7 +57,7 @@ async fn a_crash_is_answered_although_the_node_is_restarted_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_nodes_restart_with_their_values() {
+async fn data_survives_restart_of_all_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let spec = Spec { disks: Disks::Folder(dir.path().join("data")), ..fast(3) };
     let mut cluster = Driven::start(spec.clone());
@@ -71,7 +71,7 @@ async fn all_nodes_restart_with_their_values() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_minority_leader_cannot_commit() {
+async fn majority_commits_while_old_leader_is_isolated() {
     let mut cluster = Driven::start(fast(5));
     cluster.all_good(&["wait leader", "submit SET a 1", "isolate leader"]).await;
     cluster.all_good(&["wait leader", "submit SET a 2", "heal", "wait converged"]).await;
@@ -82,7 +82,7 @@ async fn a_minority_leader_cannot_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_was_just_answered_reads_by_its_lease_alone() {
+async fn isolated_leader_serves_reads_during_its_lease() {
     let mut spec = fast(3);
     spec.timing.lease_reads = true;
     let mut cluster = Driven::start(spec);
@@ -127,13 +127,13 @@ impl StateMachine for Slow {
 }
 
 fn heartbeats_sent(view: &ClusterView) -> u64 {
-    let leader = view.leader().expect("there is one");
-    let counts = &leader.own.as_ref().expect("it reports").metrics.messages_by_kind;
+    let leader = view.leader().expect("there should be a leader");
+    let counts = &leader.own.as_ref().expect("the node should have a report").metrics.messages_by_kind;
     counts.iter().find(|(kind, ..)| *kind == MessageKind::Heartbeat).map_or(0, |(_, _, sent)| *sent)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
+async fn slow_state_machine_does_not_delay_heartbeats() {
     let mut spec = fast(3).with_machine(Slow::default);
     // The election timeout tolerates a busy machine, but is much shorter than applying all
     // commands.
@@ -151,7 +151,8 @@ async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");
     // Each follower should get five heartbeats per command, but only one if applying blocked Raft.
-    let commands = view.leader().and_then(|leader| leader.applied).expect("it has applied them").0;
+    let commands =
+        view.leader().and_then(|leader| leader.applied).expect("the leader should report its applied index").0;
     let sent = heartbeats_sent(&view) - sent;
     assert!(sent > 5 * commands, "{sent} heartbeats to two followers during {commands} commands");
     assert_eq!(cluster.value("read a").await, "1");
@@ -161,7 +162,7 @@ async fn a_slow_machine_costs_no_heartbeat_and_no_leader() {
 /// A node that has lost data must not vote, or it could elect a leader that lacks acknowledged
 /// writes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
+async fn wiped_or_rolled_back_node_refuses_to_start() {
     let root = tempfile::tempdir().unwrap();
     let data = root.path().join("data");
     let spec = Spec { disks: Disks::Folder(data.clone()), ..fast(3) };
@@ -217,7 +218,7 @@ async fn a_node_whose_folder_was_wiped_or_rolled_back_stays_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_never_come_true_is_refused_at_once() {
+async fn impossible_wait_is_refused_immediately() {
     let mut cluster = Driven::start(fast(3));
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.all_good(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
@@ -246,7 +247,7 @@ async fn what_can_never_come_true_is_refused_at_once() {
 
 /// Stale reports must not make the console treat healed links as still cut.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_healed_is_in_nobodys_way() {
+async fn operations_succeed_immediately_after_heal() {
     let mut cluster = Driven::start(fast(3));
     cluster.good("wait leader").await;
     for (fault, heal, line) in [
@@ -264,16 +265,16 @@ async fn what_was_healed_is_in_nobodys_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_status_has_all_that_was_answered_before() {
+async fn status_includes_acknowledged_writes() {
     let mut cluster = Driven::start(fast(3));
     cluster.good("wait leader").await;
     for value in 0..20 {
         let Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } =
             cluster.good(&format!("submit SET a {value}")).await
         else {
-            panic!("it is applied")
+            panic!("the write should be applied")
         };
-        let Answer::Status(view) = cluster.good("status").await else { panic!("it is a status") };
+        let Answer::Status(view) = cluster.good("status").await else { panic!("expected a status") };
         let newest = view.nodes.iter().filter_map(|node| node.commit).max();
         assert!(newest >= Some(position.index), "{newest:?} is older than {position}");
     }
@@ -281,7 +282,7 @@ async fn a_status_has_all_that_was_answered_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn steps_lead_real_nodes_through_an_election() {
+async fn stepping_the_clock_completes_an_election() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "wait converged", "crash leader", "stop"]).await;
     for _ in 0..200 {
@@ -294,5 +295,5 @@ async fn steps_lead_real_nodes_through_an_election() {
             return;
         }
     }
-    panic!("nobody was elected");
+    panic!("no leader was elected");
 }

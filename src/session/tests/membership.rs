@@ -1,9 +1,8 @@
 //! Tests membership changes on a running in-process cluster.
 
-use raft_tui::engine::native::{Disks, Spec};
-use raft_tui::model::{Answer, RefusalCode};
-use raft_tui::raft::NodeId;
-
+use crate::engine::native::{Disks, Spec};
+use crate::model::{Answer, RefusalCode};
+use crate::raft::NodeId;
 use crate::support::session::Driven;
 
 fn fast(nodes: u64) -> Spec {
@@ -22,10 +21,10 @@ async fn refusal(cluster: &mut Driven, line: &str) -> (RefusalCode, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_added_and_another_replaced() {
+async fn added_and_replacement_nodes_receive_the_data() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "submit SET a 1"]).await;
-    let Answer::Done(said) = cluster.good("member add n4").await else { panic!("a sentence") };
+    let Answer::Done(said) = cluster.good("member add n4").await else { panic!("expected a success message") };
     assert_eq!(said, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
     cluster.good("wait converged").await;
     assert_eq!(cluster.value("read via n4 a").await, "1");
@@ -39,7 +38,7 @@ async fn a_node_is_added_and_another_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_learner_has_everything_and_no_vote() {
+async fn learner_replicates_without_voting() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "submit SET a 1", "member add n4 learner", "wait converged"]).await;
     assert_eq!(cluster.value("read local via n4 a").await, "1");
@@ -50,10 +49,10 @@ async fn a_learner_has_everything_and_no_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_can_remove_itself() {
+async fn leader_can_remove_itself() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "submit SET a 1"]).await;
-    let leader = cluster.view().leader().expect("one leads").id;
+    let leader = cluster.view().leader().expect("there should be a leader").id;
     cluster.all_good(&[&format!("member remove {leader}"), "wait leader", "submit SET a 2"]).await;
     assert!(!voters(&cluster).contains(&leader.0));
     assert_eq!(cluster.value("read a").await, "2");
@@ -61,7 +60,7 @@ async fn a_leader_can_remove_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_would_stop_the_cluster_is_refused() {
+async fn removal_that_loses_quorum_is_refused() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "crash n3", "wait leader"]).await;
     let (code, why) = refusal(&mut cluster, "member remove n2").await;
@@ -79,7 +78,7 @@ async fn what_would_stop_the_cluster_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn added_nodes_come_back_with_their_cluster() {
+async fn membership_changes_survive_cluster_restart() {
     let dir = tempfile::tempdir().unwrap();
     let spec = Spec { disks: Disks::Folder(dir.path().join("data")), ..fast(3) };
     let mut cluster = Driven::start(spec.clone());

@@ -4,23 +4,22 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_tui::engine::native::{Disks, Spec};
-use raft_tui::engine::{AttachSpec, attach};
-use raft_tui::machine::kv::KvStore;
-use raft_tui::model::milestones::JournalPart;
-use raft_tui::model::narrate::sentence;
-use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
-use raft_tui::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
-use raft_tui::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
-use raft_tui::server::control::port::EventBus;
-use raft_tui::server::control::protocol::{ControlReply, ControlRequest};
-use raft_tui::transport::net::Tcp;
-use raft_tui::transport::time::ClusterTime;
-
+use crate::engine::native::{Disks, Spec};
+use crate::engine::{AttachSpec, attach};
+use crate::machine::kv::KvStore;
+use crate::model::milestones::JournalPart;
+use crate::model::narrate::sentence;
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
+use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
+use crate::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
+use crate::server::control::port::EventBus;
+use crate::server::control::protocol::{ControlReply, ControlRequest};
 use crate::support::scripted::{ScriptedNode, welcome};
 use crate::support::served::Served;
 use crate::support::session::Driven;
 use crate::support::wait::{TIMEOUT, with_timeout};
+use crate::transport::net::Tcp;
+use crate::transport::time::ClusterTime;
 
 const N1: NodeId = NodeId(1);
 
@@ -39,7 +38,7 @@ fn ended() -> ClusterEventKind {
 
 /// Writes the journal of one node incarnation, optionally ending with a clean shutdown.
 fn run(folder: &Path, what: impl IntoIterator<Item = ClusterEventKind>, ends: bool) {
-    let journal = Journal::open(N1, folder).expect("a journal");
+    let journal = Journal::open(N1, folder).expect("the journal should be accessible");
     for (at_us, what) in (0..).zip(what) {
         journal.record(ClusterTime::from_micros(at_us), what, false);
     }
@@ -55,8 +54,8 @@ fn sentences(part: &JournalPart) -> Vec<String> {
 }
 
 #[test]
-fn a_later_run_reads_what_was_before_and_whether_it_ended_well() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn journal_survives_restart_and_records_unclean_shutdown() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let members = EventKind::MembersChanged { configuration: Configuration::first(3) };
     run(folder.path(), [started(1), happened(3, EventKind::BecameLeader), happened(3, members)], true);
     let first = read_recent(folder.path());
@@ -76,17 +75,17 @@ fn a_later_run_reads_what_was_before_and_whether_it_ended_well() {
 const LINE: &str = r#"{"check":"fd0aa223","version":1,"unix_us":1790000000000000,"at_us":5,"text":"n1 leads term 3","event":"AAEDAQU="}"#;
 
 #[test]
-fn damaged_and_torn_lines_cost_only_themselves() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn journal_skips_corrupt_and_torn_lines() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let file = folder.path().join(FILES[0]);
     run(folder.path(), (1..=3).map(|term| happened(term, EventKind::BecameLeader)), false);
-    let text = fs::read_to_string(&file).expect("a journal");
+    let text = fs::read_to_string(&file).expect("the journal should be accessible");
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     lines[1] = lines[1].replace("term 2", "term 9");
     lines.push(LINE.to_owned());
     lines.push("\u{1b}[2J no line at all".into());
     let torn: String = lines[0].chars().take(40).collect();
-    fs::write(&file, lines.join("\n") + "\n" + &torn).expect("written");
+    fs::write(&file, lines.join("\n") + "\n" + &torn).expect("the journal should be writable");
 
     let part = read_recent(folder.path());
     assert_eq!((part.entries.len(), part.missing), (3, 3), "a changed term, a stranger, a torn end: {part:#?}");
@@ -97,27 +96,28 @@ fn damaged_and_torn_lines_cost_only_themselves() {
 }
 
 #[test]
-fn lines_of_a_later_version_are_counted_and_left_alone() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn journal_skips_but_keeps_lines_in_newer_format() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let file = folder.path().join(FILES[0]);
     run(folder.path(), [started(1)], false);
     let later = LINE.replace("\"version\":1", "\"version\":2");
-    fs::write(&file, format!("{}{later}\n", fs::read_to_string(&file).expect("a journal"))).expect("written");
+    fs::write(&file, format!("{}{later}\n", fs::read_to_string(&file).expect("the journal should be accessible")))
+        .expect("the journal should be writable");
     let part = read_recent(folder.path());
     assert_eq!((part.entries.len(), part.missing), (1, 1), "{part:#?}");
     run(folder.path(), [happened(4, EventKind::BecameLeader)], true);
     assert!(
-        fs::read_to_string(&file).expect("a journal").contains(&later),
+        fs::read_to_string(&file).expect("the journal should be accessible").contains(&later),
         "a newer program may still want to read it"
     );
 }
 
 #[test]
-fn a_journal_stays_small_and_keeps_the_newest() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn full_journal_drops_oldest_entries() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     // Write twice the journal's capacity, in lines of about 300 bytes.
     let note = |number: u64| ClusterEventKind::Note { node: N1, note: format!("{number} {}", "x".repeat(200)) };
-    let journal = Journal::open(N1, folder.path()).expect("a journal");
+    let journal = Journal::open(N1, folder.path()).expect("the journal should be accessible");
     for number in 0..2 * BYTES_MAX / 300 {
         journal.record(ClusterTime::from_micros(number), note(number), false);
         if number % 500 == 0 {
@@ -127,8 +127,10 @@ fn a_journal_stays_small_and_keeps_the_newest() {
         }
     }
     journal.close();
-    let sizes: Vec<u64> =
-        FILES.iter().map(|name| fs::metadata(folder.path().join(name)).expect("a half").len()).collect();
+    let sizes: Vec<u64> = FILES
+        .iter()
+        .map(|name| fs::metadata(folder.path().join(name)).expect("both journal files should exist").len())
+        .collect();
     assert!(sizes.iter().sum::<u64>() <= BYTES_MAX, "{sizes:?}");
     let part = read_recent(folder.path());
     assert!(part.entries.len() > 500 && part.entries.len() <= ENTRIES_MAX, "{}", part.entries.len());
@@ -136,10 +138,10 @@ fn a_journal_stays_small_and_keeps_the_newest() {
 }
 
 #[test]
-fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
-    let folder = tempfile::tempdir().expect("a folder");
-    fs::create_dir(folder.path().join(FILES[0])).expect("something else has its name");
-    let journal = Journal::open(N1, folder.path()).expect("a thread");
+fn unwritable_journal_raises_alarm() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
+    fs::create_dir(folder.path().join(FILES[0])).expect("the blocking directory should be created");
+    let journal = Journal::open(N1, folder.path()).expect("the journal thread should start");
     journal.record(ClusterTime::from_micros(1), started(1), false);
     assert_eq!(journal.read().blocking_recv().map(|part| part.entries.len()), Ok(0));
     assert!(journal.alarm().is_some_and(|text| text.contains("cannot write")));
@@ -147,19 +149,21 @@ fn a_journal_that_cannot_be_written_says_so_and_stops_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_of_an_older_version_is_not_asked_for_what_it_does_not_know() {
+async fn journal_request_is_not_sent_to_older_node() {
     let mut node = ScriptedNode::new().await;
-    let line = raft_tui::server::control::client::Connection::open(node.spec());
+    let line = crate::server::control::client::Connection::open(node.spec());
     let mut talk = node.accept_as(3, &welcome(1)).await;
-    let refused = with_timeout(line.request(ControlRequest::Journal, None, TIMEOUT)).await.expect("an answer");
+    let refused = with_timeout(line.request(ControlRequest::Journal, None, TIMEOUT))
+        .await
+        .expect("the request should be answered");
     assert!(matches!(refused, ControlReply::Refused { code: RefusalCode::Unsupported, .. }), "{refused:?}");
     let said = talk.until_alive().await;
     assert!(!said.iter().any(|said| format!("{said:?}").contains("Journal")), "{said:?}");
 }
 
 #[test]
-fn nothing_is_kept_of_clients_commands() {
-    let folder = tempfile::tempdir().expect("a folder");
+fn journal_omits_client_commands() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let events = EventBus::default();
     events.open_journal(N1, folder.path());
     let command =
@@ -171,7 +175,7 @@ fn nothing_is_kept_of_clients_commands() {
         ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { why: "its disk failed".into() } },
     );
     events.close_journal();
-    let text = fs::read_to_string(folder.path().join(FILES[0])).expect("a journal");
+    let text = fs::read_to_string(folder.path().join(FILES[0])).expect("the journal should be accessible");
     assert_eq!(text.lines().count(), 1, "{text}");
     assert!(text.contains("its disk failed") && !text.contains("secret"), "{text}");
 }
@@ -181,8 +185,8 @@ fn was_before(view: &ClusterView) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_console_that_starts_again_shows_what_was_before() {
-    let folder = tempfile::tempdir().expect("a folder");
+async fn restarted_console_shows_earlier_events() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let disks = Disks::Folder(folder.path().join("data"));
     let spec = Spec { seed: 7, disks, ..Spec::new(3).real_time() };
     let mut cluster = Driven::start(spec.clone());
@@ -205,16 +209,16 @@ async fn a_console_that_starts_again_shows_what_was_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attached_console_reads_the_journal_over_the_wire() {
-    let folder = tempfile::tempdir().expect("a folder");
+async fn attached_console_reads_remote_journal() {
+    let folder = tempfile::tempdir().expect("a temporary directory should be created");
     let data = folder.path().join("n1");
     let node = Served::start(data.clone(), KvStore::default).await;
     let attach = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));
     // Wait for an election, so that the journal has an event for the second console to read.
-    let mut first = Driven::over(attach().await.expect("it answers"));
+    let mut first = Driven::over(attach().await.expect("attaching should succeed"));
     first.good("wait leader").await;
     first.end().await;
-    let mut second = Driven::over(attach().await.expect("it answers"));
+    let mut second = Driven::over(attach().await.expect("attaching should succeed"));
     let view = second.until("the journal", |view| view.past.before.known == [N1]).await;
     assert!(was_before(&view).iter().any(|text| text.contains("n1 leads term 1")), "{:#?}", was_before(&view));
     second.end().await;

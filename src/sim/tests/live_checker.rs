@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use raft_tui::check::live::{LiveChecker, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict};
-use raft_tui::model::LogFacts;
-use raft_tui::raft::rng::Rng;
-use raft_tui::raft::status::Status;
-use raft_tui::raft::{Event, NodeId};
-use raft_tui::sim::{Limits, Profile, RunPlan, TurnReport, World};
+use crate::check::live::{LiveChecker, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict};
+use crate::model::LogFacts;
+use crate::raft::rng::Rng;
+use crate::raft::status::Status;
+use crate::raft::{Event, NodeId};
+use crate::sim::{Limits, Profile, RunPlan, TurnReport, World};
 
 const PROFILES: [Profile; 5] = [Profile::Quiet, Profile::Network, Profile::Disk, Profile::Crash, Profile::Everything];
 

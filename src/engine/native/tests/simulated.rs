@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use raft_tui::engine::native;
-use raft_tui::engine::native::Spec;
-use raft_tui::model::{Answer, Operation, RunState, grammar, narrate};
-use raft_tui::raft::NodeId;
-use raft_tui::server::Timing;
-use raft_tui::session::{self, Session};
+use crate::engine::native;
+use crate::engine::native::Spec;
+use crate::model::{Answer, Operation, RunState, grammar, narrate};
+use crate::raft::NodeId;
+use crate::server::Timing;
+use crate::session::{self, Session};
 
 fn spec(nodes: u64, seed: u64) -> Spec {
     Spec { seed, timing: Timing::PROCESS, link_delay_us: 200, ..Spec::new(nodes).real_time() }
@@ -16,7 +16,10 @@ fn spec(nodes: u64, seed: u64) -> Spec {
 /// Runs the operations in order, and asserts that each succeeds with the expected text.
 async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
     for (line, said) in lines {
-        let answer = session.ask(grammar::parse(line).expect("an operation")).await.expect("it lives");
+        let answer = session
+            .ask(grammar::parse(line).expect("the operation should parse"))
+            .await
+            .expect("the session should be open");
         let text = narrate::answer(&answer);
         assert!(answer.is_good() && text.contains(said), "{line}: {text}");
     }
@@ -24,9 +27,9 @@ async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_minute_of_load_and_an_election_pass_in_a_moment() {
+async fn simulation_runs_faster_than_real_time() {
     let began = std::time::Instant::now();
-    let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("it starts");
+    let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("the cluster should start");
     let load = ("load 5/s 1m", "300 applied, 0 not applied, 0 unknown");
     operate(&mut session, &[("wait leader", "leads term"), load]).await;
     let before = session.view.borrow().leader().map(|leader| leader.id);
@@ -40,8 +43,8 @@ async fn a_minute_of_load_and_an_election_pass_in_a_moment() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operator_can_do_everything() {
-    let (mut session, guard) = native::start_simulated(&spec(3, 2)).expect("it starts");
+async fn simulated_cluster_supports_membership_and_fault_operations() {
+    let (mut session, guard) = native::start_simulated(&spec(3, 2)).expect("the cluster should start");
     let lines = [
         ("wait leader", "leads"),
         ("submit SET k v", ""),
@@ -74,7 +77,7 @@ async fn an_operator_can_do_everything() {
         ("read GET k", "y"),
     ];
     operate(&mut session, &lines).await;
-    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("no state") };
+    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
     let states: Vec<_> = view.nodes.iter().map(|node| (node.id.0, node.run_state.clone())).collect();
     assert_eq!(states, [2, 3, 4].map(|node| (node, RunState::Running)));
     assert_eq!(view.safety.verdict().name(), "ok", "{:?}", view.safety);
@@ -83,15 +86,15 @@ async fn an_operator_can_do_everything() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_paused_node_says_nothing_and_what_the_machine_does_not_know_is_refused() {
-    let (mut session, guard) = native::start_simulated(&spec(3, 3)).expect("it starts");
+async fn paused_node_stops_reporting_and_invalid_command_is_refused() {
+    let (mut session, guard) = native::start_simulated(&spec(3, 3)).expect("the cluster should start");
     operate(&mut session, &[("wait leader", "leads"), ("pause n1", "paused"), ("load 10/s 5s", "applied")]).await;
     let view = session.view.borrow().clone();
-    let paused = view.node(NodeId(1)).expect("it is there");
+    let paused = view.node(NodeId(1)).expect("the node should be a member");
     let age_us = paused.reach.as_ref().and_then(|reach| reach.age_us);
     assert!(paused.run_state == RunState::Paused && age_us > Some(4_000_000), "{age_us:?}");
     let garbage = Operation::Submit { command: bytes::Bytes::from_static(b"\xff\xff"), via: None };
-    let answer = session.ask(garbage).await.expect("it lives");
+    let answer = session.ask(garbage).await.expect("the session should be open");
     assert!(
         !answer.is_good() && narrate::answer(&answer).contains("not a valid command for the simulated state machine"),
         "{answer:?}"
@@ -102,17 +105,17 @@ async fn a_paused_node_says_nothing_and_what_the_machine_does_not_know_is_refuse
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_leader_whose_clock_runs_wrong_sends_its_heartbeats_by_it() {
-    let (mut session, guard) = native::start_simulated(&spec(3, 4)).expect("it starts");
+async fn clock_skew_changes_heartbeat_rate() {
+    let (mut session, guard) = native::start_simulated(&spec(3, 4)).expect("the cluster should start");
     operate(&mut session, &[("wait leader", "leads")]).await;
     let mut sent = Vec::new();
     for rate in ["real", "2", "1/2"] {
-        let skew = grammar::parse(&format!("skew-clock leader {rate}")).expect("an operation");
+        let skew = grammar::parse(&format!("skew-clock leader {rate}")).expect("the operation should parse");
         assert!(session.ask(skew).await.is_some_and(|answer| answer.is_good()), "{rate}");
         let mut count = async || {
-            let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("no state") };
-            let leader = view.leader().expect("it leads on");
-            leader.own.as_ref().expect("it reports").metrics.messages_out
+            let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
+            let leader = view.leader().expect("there should still be a leader");
+            leader.own.as_ref().expect("the node should have a report").metrics.messages_out
         };
         let before = count().await;
         tokio::time::sleep(Duration::from_secs(20)).await;
@@ -126,10 +129,13 @@ async fn a_leader_whose_clock_runs_wrong_sends_its_heartbeats_by_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again() {
-    let (mut session, guard) = native::start_simulated(&spec(3, 5)).expect("it starts");
+async fn byte_flip_requires_stopped_node_which_then_recovers() {
+    let (mut session, guard) = native::start_simulated(&spec(3, 5)).expect("the cluster should start");
     operate(&mut session, &[("wait leader", "leads"), ("load 100/s 2s", "applied")]).await;
-    let refused = session.ask(grammar::parse("flip-byte n2 log").expect("an operation")).await.expect("it lives");
+    let refused = session
+        .ask(grammar::parse("flip-byte n2 log").expect("the operation should parse"))
+        .await
+        .expect("the session should be open");
     assert!(narrate::answer(&refused).contains("crash it first"), "{refused:?}");
     let lines = [
         ("crash n2", "n2 crashed"),
@@ -138,9 +144,9 @@ async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again
         ("wait converged", "3 nodes"),
     ];
     operate(&mut session, &lines).await;
-    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("no state") };
-    let node = view.node(NodeId(2)).expect("it is a member");
-    let notes = &node.own.as_ref().expect("it reports").notes;
+    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
+    let node = view.node(NodeId(2)).expect("the node should be a member");
+    let notes = &node.own.as_ref().expect("the node should have a report").notes;
     assert!(notes.iter().any(|note| note.contains("damaged")) && !node.is_quarantined(), "{notes:?}");
     drop(session);
     assert_eq!(guard.ended().await, None);
@@ -148,7 +154,7 @@ async fn only_a_node_that_does_not_run_gets_a_flipped_byte_and_it_is_whole_again
 
 /// Starts a cluster in which the given disk fault keeps learner n4 from storing the last entry.
 async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
-    let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("it starts");
+    let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("the cluster should start");
     let lines = [("wait leader", ""), ("member add n4 learner", ""), ("wait converged", ""), (fault, "")];
     operate(&mut session, &lines).await;
     operate(&mut session, &[("submit SET a 1", "")]).await;
@@ -157,7 +163,7 @@ async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_promotion_waits_for_a_learner_that_needs_long() {
+async fn promotion_waits_for_slow_learner() {
     let (mut session, _guard) = with_a_slow_learner("slow-disk n4 45s").await;
     let began = tokio::time::Instant::now();
     operate(&mut session, &[("member promote n4", "n4 is a voter now")]).await;
@@ -166,9 +172,9 @@ async fn a_promotion_waits_for_a_learner_that_needs_long() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn a_promotion_that_takes_too_long_does_not_blame_another_change() {
+async fn timed_out_promotion_reports_unknown_outcome() {
     let (mut session, _guard) = with_a_slow_learner("stall-disk n4").await;
-    let answer = session.ask(grammar::parse("member promote n4").unwrap()).await.expect("it lives");
+    let answer = session.ask(grammar::parse("member promote n4").unwrap()).await.expect("the session should be open");
     let text = narrate::answer(&answer);
     assert!(!answer.is_good() && text.contains("the change may still complete"), "{text}");
 }

@@ -5,17 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_tui::model::operation::Access;
-use raft_tui::raft::NodeId;
-use raft_tui::server::control::audit::Audit;
-use raft_tui::server::control::port::{EventBus, ServerState, serve};
-use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FromConsole, FromNode};
-use raft_tui::transport::net::Net as _;
 use tokio::time::sleep;
 use turmoil::{Builder, Sim};
 
+use crate::model::operation::Access;
+use crate::raft::NodeId;
+use crate::server::control::audit::Audit;
+use crate::server::control::port::{EventBus, ServerState, serve};
+use crate::server::control::protocol::{ControlReply, ControlRequest, FromConsole, FromNode};
 use crate::support::consoles::{BOTH_KEYS, Console, FakeNode, Greeting, cut, lock, server, token, tokens};
 use crate::support::turmoil_net::{Simulated, until};
+use crate::transport::net::Net as _;
 
 /// The session ID that the console uses on all its connections.
 const SESSION: u128 = 77;
@@ -83,7 +83,7 @@ async fn visit(seen: &Seen) {
 }
 
 #[test]
-fn faults_heal_when_their_console_is_cut_off_and_stay_while_it_reconnects() {
+fn fault_survives_reconnects_but_expires_in_partition() {
     let (node, seen) = (Arc::<FakeNode>::default(), Arc::<Seen>::default());
     let mut sim = stage(&node, &seen);
     let is_cut = || lock(&node.rules).0.is_cut(NodeId(1), NodeId(3));

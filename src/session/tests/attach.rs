@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use raft_tui::engine::{AttachSpec, attach};
-use raft_tui::model::{
+use tokio::sync::mpsc;
+
+use crate::engine::{AttachSpec, attach};
+use crate::model::{
     Access, Answer, ClusterEvent, ClusterEventKind, Hosting, Observation, OwnReport, RefusalCode, RunState,
     SessionMode, grammar,
 };
-use raft_tui::raft::{Index, NodeId, Role, Term};
-use raft_tui::server::control::protocol::{
+use crate::raft::{Index, NodeId, Role, Term};
+use crate::server::control::protocol::{
     Challenge, ControlReply, ControlRequest, FollowDetail, FromConsole, FromNode, Member, Rejection, Welcome,
 };
-use raft_tui::session::Session;
-use raft_tui::transport::net::Tcp;
-use tokio::sync::mpsc;
-
+use crate::session::Session;
 use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
 use crate::support::wait::with_timeout;
+use crate::transport::net::Tcp;
 
 /// A scripted node that records the messages it receives.
 struct Node {
@@ -31,7 +31,7 @@ fn of_three(id: u64, addresses: &[String], leader: bool) -> (Welcome, OwnReport)
     };
     let members = addresses.iter().enumerate().map(member).collect();
     let welcome = Welcome { node: NodeId(id), access: Access::Chaos, chaos: true, members, ..welcome(1) };
-    let mut own = sample_state(1, 1).own.expect("it reports");
+    let mut own = sample_state(1, 1).own.expect("the node should have a report");
     own.status.id = NodeId(id);
     own.status.role = if leader { Role::Leader } else { Role::Follower };
     own.status.hard_state.current_term = Term(4);
@@ -103,22 +103,24 @@ async fn three(replies: [fn(&ControlRequest) -> ControlReply; 3]) -> (Session, V
         served.push(serve(node, welcome, view, reply));
     }
     let spec = AttachSpec { access: Access::Chaos, ..AttachSpec::new(Arc::new(Tcp), vec![addresses[0].clone()]) };
-    let (mut session, _guard) = attach(spec).await.expect("it answers");
-    let all = |view: &Arc<raft_tui::model::ClusterView>| {
+    let (mut session, _guard) = attach(spec).await.expect("attaching should succeed");
+    let all = |view: &Arc<crate::model::ClusterView>| {
         view.nodes.len() == 3 && view.nodes.iter().all(|node| node.run_state == RunState::Running)
     };
-    with_timeout(session.view.wait_for(all)).await.expect("the session lives");
+    with_timeout(session.view.wait_for(all)).await.expect("the session should be open");
     (session, served)
 }
 
 async fn ask(session: &mut Session, line: &str) -> Answer {
-    with_timeout(session.ask(grammar::parse(line).expect("a line"))).await.expect("the session lives")
+    with_timeout(session.ask(grammar::parse(line).expect("the operation should parse")))
+        .await
+        .expect("the session should be open")
 }
 
 /// Waits for the next matching request that the node receives.
 async fn wished(node: &mut Node, sort: fn(&ControlRequest) -> bool) -> FromConsole {
     loop {
-        let said = with_timeout(node.asked.recv()).await.expect("the node is there");
+        let said = with_timeout(node.asked.recv()).await.expect("the scripted node should be running");
         if matches!(&said, FromConsole::Request { request, .. } if sort(request)) {
             return said;
         }
@@ -126,7 +128,7 @@ async fn wished(node: &mut Node, sort: fn(&ControlRequest) -> bool) -> FromConso
 }
 
 #[tokio::test]
-async fn a_cluster_is_found_from_one_address_and_only_watched_at_first() {
+async fn attach_discovers_members_and_starts_read_only() {
     let (mut session, _nodes) = three([yes, yes, yes]).await;
     let view = session.view.borrow().clone();
     assert_eq!(
@@ -138,12 +140,12 @@ async fn a_cluster_is_found_from_one_address_and_only_watched_at_first() {
 }
 
 #[tokio::test]
-async fn the_leader_alone_tells_of_commands_each_once_and_what_is_missing_leaves_a_gap() {
+async fn applied_events_are_deduplicated_and_gaps_counted() {
     let (mut session, mut nodes) = three([yes, yes, yes]).await;
     let mut told = Vec::new();
     while told.last().is_none_or(|(_, index)| *index < 12) {
         if let Observation::Event(happened) =
-            with_timeout(session.observations.recv()).await.expect("the session lives")
+            with_timeout(session.observations.recv()).await.expect("the session should be open")
             && let ClusterEventKind::Applied { index, .. } = happened.what
         {
             told.push((happened.number, index.0));
@@ -153,8 +155,8 @@ async fn the_leader_alone_tells_of_commands_each_once_and_what_is_missing_leaves
     assert_eq!(indices, [5, 6, 8, 9, 12]);
     let gaps: Vec<_> = told.windows(2).map(|two| two[1].0 - two[0].0 - 1).collect();
     assert_eq!(gaps[1..], [0, 0, 2], "two commands are missing before the last: {told:?}");
-    let all = |view: &Arc<raft_tui::model::ClusterView>| view.dropped_details == 2;
-    with_timeout(session.view.wait_for(all)).await.expect("the session lives");
+    let all = |view: &Arc<crate::model::ClusterView>| view.dropped_details == 2;
+    with_timeout(session.view.wait_for(all)).await.expect("the session should be open");
     for (at, node) in nodes.iter_mut().enumerate() {
         let mut asked = std::iter::from_fn(|| node.asked.try_recv().ok());
         let commands = asked.any(|said| matches!(said, FromConsole::Follow(FollowDetail::Everything { .. })));
@@ -163,7 +165,7 @@ async fn the_leader_alone_tells_of_commands_each_once_and_what_is_missing_leaves
 }
 
 #[tokio::test]
-async fn a_fault_that_one_node_refuses_is_taken_from_the_others_again() {
+async fn fault_refused_by_one_node_is_rolled_back() {
     let (mut session, mut nodes) = three([yes, yes, no_faults]).await;
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
     let answer = ask(&mut session, "isolate n2").await;
@@ -172,7 +174,7 @@ async fn a_fault_that_one_node_refuses_is_taken_from_the_others_again() {
         let FromConsole::Request { request: ControlRequest::Fault(fault), .. } =
             wished(node, |request| matches!(request, ControlRequest::Fault(_))).await
         else {
-            panic!("a fault was asked for")
+            panic!("expected a fault request")
         };
         let healed = wished(node, |request| matches!(request, ControlRequest::HealFault { .. })).await;
         assert!(
@@ -182,14 +184,14 @@ async fn a_fault_that_one_node_refuses_is_taken_from_the_others_again() {
 }
 
 #[tokio::test]
-async fn faults_that_take_the_majority_away_are_short_and_all_end_with_the_session() {
+async fn quorum_loss_fault_has_short_ttl_and_is_healed_on_exit() {
     let (mut session, mut nodes) = three([yes, yes, yes]).await;
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
     for (line, ttl_ms) in [("isolate n2", 60_000), ("partition 1/2/3", 30_000)] {
         assert!(ask(&mut session, line).await.is_good());
         let said = wished(&mut nodes[0], |request| matches!(request, ControlRequest::Fault(_))).await;
         let FromConsole::Request { request: ControlRequest::Fault(fault), .. } = said else {
-            panic!("a fault was asked for")
+            panic!("expected a fault request")
         };
         assert!((ttl_ms - 5_000..=ttl_ms).contains(&fault.ttl_ms), "{line}: {fault:?}");
     }
@@ -200,7 +202,7 @@ async fn faults_that_take_the_majority_away_are_short_and_all_end_with_the_sessi
 }
 
 #[tokio::test]
-async fn a_crash_carries_the_facts_on_which_it_was_decided() {
+async fn crash_request_has_term_and_role_precondition() {
     let (mut session, mut nodes) = three([yes, yes, yes]).await;
     assert!(ask(&mut session, "arm drill 5m a test").await.is_good());
     // The scripted leader acknowledges the crash request, but keeps responding.
@@ -212,7 +214,7 @@ async fn a_crash_carries_the_facts_on_which_it_was_decided() {
 }
 
 #[tokio::test]
-async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_an_alarm() {
+async fn foreign_node_and_duplicate_leaders_raise_alarms() {
     let nodes = [ScriptedNode::new().await, ScriptedNode::new().await, ScriptedNode::new().await];
     let addresses: Vec<_> = nodes.iter().map(|node| node.address().to_string()).collect();
     for (at, node) in nodes.into_iter().enumerate() {
@@ -231,27 +233,30 @@ async fn a_node_of_another_cluster_is_left_out_and_two_leaders_of_one_term_are_a
         }
     }
     let spec = AttachSpec::new(Arc::new(Tcp), addresses[..1].to_vec());
-    let (mut session, _guard) = attach(spec).await.expect("it answers");
-    let both = |view: &Arc<raft_tui::model::ClusterView>| {
+    let (mut session, _guard) = attach(spec).await.expect("attaching should succeed");
+    let both = |view: &Arc<crate::model::ClusterView>| {
         let says = |words: &str| view.alarms.iter().any(|alarm| alarm.text.contains(words));
         says("another cluster") && says("both lead term 4")
     };
-    let view = with_timeout(session.view.wait_for(both)).await.expect("the session lives").clone();
-    assert!(matches!(view.node(NodeId(3)).expect("a member").run_state, RunState::Unreachable { .. }));
+    let view = with_timeout(session.view.wait_for(both)).await.expect("the session should be open").clone();
+    assert!(matches!(
+        view.node(NodeId(3)).expect("the node should be a member").run_state,
+        RunState::Unreachable { .. }
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn masked_values_are_in_nothing_that_a_session_tells() {
+async fn mask_values_hides_values_in_events() {
     for (said, told) in [(Some(true), "SET a ‹1 byte›"), (None, "SET a 1")] {
         let node = ScriptedNode::new().await;
         let addresses = [node.address().to_string()];
         let (welcome, view) = of_three(1, &addresses, true);
         let _served = serve(node, welcome, view, yes);
         let spec = AttachSpec { mask_values: said, ..AttachSpec::new(Arc::new(Tcp), addresses.to_vec()) };
-        let (mut session, _guard) = attach(spec).await.expect("it answers");
+        let (mut session, _guard) = attach(spec).await.expect("attaching should succeed");
         assert_eq!(session.view.borrow().session.values_masked, said.is_some());
         let command = loop {
-            let heard = with_timeout(session.observations.recv()).await.expect("it lives");
+            let heard = with_timeout(session.observations.recv()).await.expect("the session should be open");
             let Observation::Event(happened) = heard else { continue };
             if let ClusterEventKind::Applied { command, .. } = &happened.what {
                 break command.clone();
@@ -262,7 +267,7 @@ async fn masked_values_are_in_nothing_that_a_session_tells() {
 }
 
 #[tokio::test]
-async fn a_node_that_opens_its_store_is_waited_for_longer_than_one_that_is_not_there() {
+async fn attach_waits_five_seconds_for_starting_node() {
     let mut node = ScriptedNode::new().await;
     let spec = AttachSpec::new(Arc::new(Tcp), vec![node.address().to_string()]);
     tokio::spawn(async move {
@@ -272,6 +277,6 @@ async fn a_node_that_opens_its_store_is_waited_for_longer_than_one_that_is_not_t
         }
     });
     let began = std::time::Instant::now();
-    let Err(error) = attach(spec).await else { panic!("it never lets anybody in") };
+    let Err(error) = attach(spec).await else { panic!("attaching should fail") };
     assert!(began.elapsed().as_secs() >= 5, "{error}");
 }

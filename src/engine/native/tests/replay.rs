@@ -3,46 +3,49 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_tui::engine::native::{RunScript, RunScriptError, SeedPlan, Spec, start_exact};
-use raft_tui::model::{Answer, ClusterView, Observation, Pace, Request, grammar};
-use raft_tui::raft::{NodeId, Term};
-use raft_tui::sim::{DrivenWorld, Limits, Profile, RunPlan, World};
-use raft_tui::util::sync::lock;
-
+use crate::engine::native::{RunScript, RunScriptError, SeedPlan, Spec, start_exact};
+use crate::model::{Answer, ClusterView, Observation, Pace, Request, grammar};
+use crate::raft::{NodeId, Term};
+use crate::sim::{DrivenWorld, Limits, Profile, RunPlan, World};
 use crate::support::session::Driven;
-use crate::support::sweep::sweep;
 use crate::support::wait::TIMEOUT;
+use crate::util::sweep::sweep;
+use crate::util::sync::lock;
 
 /// Runs are compared for this many microseconds of cluster time.
 const LOOKED_AT_US: u64 = 1_500_000;
 
 /// Runs the operations in a simulation, and returns its early events and its replay script.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
-    let (mut session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("it starts");
+    let (mut session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
     let mut told = Vec::new();
     let watched = async {
         for (line, id) in lines.iter().zip(1..) {
-            let operation = grammar::parse(line).expect("it is an operation");
-            session.operations.send(Request { id, operation, within: Some(TIMEOUT) }).await.expect("it is taken");
+            let operation = grammar::parse(line).expect("the operation should parse");
+            session
+                .operations
+                .send(Request { id, operation, within: Some(TIMEOUT) })
+                .await
+                .expect("the session should accept requests");
             loop {
-                match session.observations.recv().await.expect("the cluster runs") {
+                match session.observations.recv().await.expect("the session should be open") {
                     Observation::Event(event) => told.push(event),
-                    Observation::Branch { name, .. } => panic!("nobody went to {name}"),
+                    Observation::Branch { name, .. } => panic!("unexpected switch to branch {name}"),
                     Observation::Answered { answer, .. } => break assert!(answer.is_good(), "{line}: {answer:?}"),
                 }
             }
         }
         while session.view.borrow().now_us < LOOKED_AT_US + 100_000 {
             tokio::select! {
-                seen = session.observations.recv() => match seen.expect("the cluster runs") {
+                seen = session.observations.recv() => match seen.expect("the session should be open") {
                     Observation::Event(event) => told.push(event),
-                    other => panic!("nobody asked for {other:?}"),
+                    other => panic!("unexpected observation: {other:?}"),
                 },
-                changed = session.view.changed() => changed.expect("the cluster runs"),
+                changed = session.view.changed() => changed.expect("the session should be open"),
             }
         }
     };
-    tokio::time::timeout(TIMEOUT, watched).await.expect("it goes on");
+    tokio::time::timeout(TIMEOUT, watched).await.expect("the run should finish in time");
     while let Ok(Observation::Event(event)) = session.observations.try_recv() {
         told.push(event);
     }
@@ -54,10 +57,10 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
 }
 
 #[tokio::test]
-async fn a_run_is_a_line_of_text_that_gives_it_again_event_by_event() {
+async fn replay_string_reproduces_every_event() {
     let done = ["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET b 2"];
     let (first, run) = watch(RunScript::new(7, 5, Pace::REAL), &done).await;
-    let again: RunScript = run.to_string().parse().expect("it is a run");
+    let again: RunScript = run.to_string().parse().expect("the replay string should parse");
     assert_eq!(again, run);
     let (second, _) = watch(again.clone(), &[]).await;
     let same = first.iter().zip(&second).take_while(|(one, other)| one == other).count();
@@ -71,7 +74,7 @@ async fn a_run_is_a_line_of_text_that_gives_it_again_event_by_event() {
 }
 
 #[test]
-fn what_is_no_run_is_refused() {
+fn invalid_replay_string_is_rejected() {
     for wrong in ["", "a", "AAAA", "BTAuMS4w"] {
         assert_eq!(wrong.parse::<RunScript>(), Err(RunScriptError::Unreadable), "{wrong}");
     }
@@ -79,7 +82,7 @@ fn what_is_no_run_is_refused() {
 
 fn simulated(seed: u64) -> Driven {
     let script = RunScript::new(seed, 5, Pace::REAL);
-    let (session, guard, _) = start_exact(Spec::new(5), script).expect("it starts");
+    let (session, guard, _) = start_exact(Spec::new(5), script).expect("the cluster should start");
     Driven::over((session, guard))
 }
 
@@ -92,7 +95,7 @@ fn said(answer: &Answer) -> &str {
 }
 
 #[tokio::test]
-async fn a_run_goes_back_and_on_differently_and_both_futures_stay() {
+async fn rewind_creates_an_independent_branch() {
     let mut cluster = simulated(3);
     cluster.all_good(&["wait leader", "submit SET a 1"]).await;
     let before_us = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now_us;
@@ -124,17 +127,19 @@ async fn a_run_goes_back_and_on_differently_and_both_futures_stay() {
 }
 
 #[tokio::test]
-async fn whoever_waits_in_a_branch_that_is_left_hears_so() {
+async fn switching_branches_fails_pending_operations() {
     let mut cluster = simulated(6);
     cluster.good("wait leader").await;
     for (id, line) in [(1_001, "wait down n5"), (1_002, "rewind 0s")] {
-        let request = Request::new(id, grammar::parse(line).expect("it is an operation"));
-        cluster.session.operations.send(request).await.expect("it is taken");
+        let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
+        cluster.session.operations.send(request).await.expect("the session should accept requests");
     }
     let mut answers = BTreeMap::new();
     while answers.len() < 2 {
-        let heard = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv()).await.expect("in time");
-        if let Observation::Answered { id, answer } = heard.expect("the cluster runs") {
+        let heard = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv())
+            .await
+            .expect("an answer should arrive in time");
+        if let Observation::Answered { id, answer } = heard.expect("the session should be open") {
             answers.insert(id, answer);
         }
     }
@@ -144,7 +149,7 @@ async fn whoever_waits_in_a_branch_that_is_left_hears_so() {
 }
 
 #[tokio::test]
-async fn time_stops_where_somebody_waits_for_it_and_goes_on_in_steps() {
+async fn breakpoint_stops_the_clock_and_step_advances_it() {
     let mut cluster = simulated(4);
     cluster.all_good(&["wait leader", "break n9 becomes leader", "break term>=2", "crash leader"]).await;
     let view = cluster.until("the clock stands still", |view| view.stopped).await;
@@ -174,9 +179,14 @@ async fn time_stops_where_somebody_waits_for_it_and_goes_on_in_steps() {
 }
 
 #[tokio::test]
-async fn single_messages_wait_and_are_released_lost_or_doubled() {
+async fn held_message_can_be_delivered_dropped_or_duplicated() {
     let mut cluster = simulated(5);
-    let leader = cluster.until("somebody leads", |view| view.leader().is_some()).await.leader().expect("it leads").id;
+    let leader = cluster
+        .until("somebody leads", |view| view.leader().is_some())
+        .await
+        .leader()
+        .expect("there should be a leader")
+        .id;
     let refused = cluster.ask("release").await;
     assert!(said(&refused).contains("no message is being held"), "{refused:?}");
     for (release, what) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
@@ -189,7 +199,7 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
         assert!(cluster.heard.iter().any(|line| line.contains("is being held: use release")), "{:?}", cluster.heard);
         cluster.good("wait converged").await;
     }
-    let follower = (1..=5).map(NodeId).find(|node| *node != leader).expect("there are five");
+    let follower = (1..=5).map(NodeId).find(|node| *node != leader).expect("there should be a follower");
     cluster.all_good(&[&format!("crash-after {follower} 3"), "submit SET b 1", &format!("wait down {follower}")]).await;
     let refused = cluster.ask(&format!("crash-after {follower} 1")).await;
     assert!(said(&refused).contains("is not running"), "{refused:?}");
@@ -203,7 +213,7 @@ async fn single_messages_wait_and_are_released_lost_or_doubled() {
 }
 
 #[test]
-fn who_looks_on_changes_nothing_in_the_run_of_a_seed() {
+fn observing_a_simulation_keeps_its_fingerprint() {
     for seed in 1..=sweep(2, 24) {
         let plan = || RunPlan::draw(seed, Profile::Everything, &Limits { events: Some(3_000), ..Limits::default() });
         let ran = World::new(plan(), None).run();
@@ -221,12 +231,12 @@ fn who_looks_on_changes_nothing_in_the_run_of_a_seed() {
 }
 
 #[tokio::test]
-async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
+async fn seeded_run_shows_generated_writes_and_faults() {
     let drawn = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
     let script = RunScript::of_seed(5, drawn, Pace { cluster: 10, real: 1 });
-    let again: RunScript = script.to_string().parse().expect("it is a run");
+    let again: RunScript = script.to_string().parse().expect("the replay string should parse");
     assert_eq!((&again, again.nodes), (&script, 3));
-    let (session, guard, _) = start_exact(Spec::new(3), again).expect("it starts");
+    let (session, guard, _) = start_exact(Spec::new(3), again).expect("the cluster should start");
     let mut cluster = Driven::over((session, guard));
     cluster.until("a node is down", |view| view.running() < 3).await;
     let is_written = |view: &ClusterView| view.nodes.iter().any(|node| node.applied.is_some_and(|index| index.0 > 5));
@@ -246,16 +256,16 @@ async fn the_run_of_a_seed_is_seen_with_its_clients_and_faults() {
 #[cfg(feature = "mutants")]
 #[tokio::test]
 #[ignore = "needs a process of its own and the name of a bug"]
-async fn the_chosen_bug_is_reached_by_a_breakpoint_and_explained() {
+async fn breakpoint_stops_at_violation_of_enabled_mutant() {
     crate::support::mutants::activate_from_env();
     let failing = (1..).find_map(|seed| {
-        let ran = raft_tui::sim::swarm::run(seed, Profile::Everything, &Limits::default());
+        let ran = crate::sim::swarm::run(seed, Profile::Everything, &Limits::default());
         ran.violation.map(|(violation, at_us)| (seed, violation.to_string(), at_us))
     });
-    let (seed, violation, at_us) = failing.expect("there are seeds enough");
+    let (seed, violation, at_us) = failing.expect("some seed should find the bug");
     let drawn = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
     let script = RunScript::of_seed(seed, drawn, Pace { cluster: 10, real: 1 });
-    let (session, guard, _) = start_exact(Spec::new(script.nodes), script).expect("it starts");
+    let (session, guard, _) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
     let mut cluster = Driven::over((session, guard));
     cluster.good("break violation").await;
     let view = cluster.until("the clock stands still", |view| view.stopped).await;

@@ -1,0 +1,5 @@
+//! Tests the launchers of native clusters.
+
+mod in_process;
+mod replay;
+mod simulated;
