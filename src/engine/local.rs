@@ -182,10 +182,14 @@ pub fn start(server: &'static dyn LocalServer, spec: LocalSpec) -> Result<(Sessi
 
 fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Session, Guard, Vec<String>)> {
     let ids: Vec<_> = (1..=spec.nodes).map(NodeId).collect();
-    let (mut processes, mut listeners) = (BTreeMap::new(), Vec::new());
+    let mut processes = BTreeMap::new();
+    let mut listeners = Vec::new();
     for id in &ids {
-        let (client, peer, listener) = (Port::reserve()?, Port::reserve()?, Port::bind()?.listen(128)?);
-        let (spare, advertised) = (Port::reserve()?, listener.local_addr()?);
+        let client = Port::reserve()?;
+        let peer = Port::reserve()?;
+        let listener = Port::bind()?.listen(128)?;
+        let spare = Port::reserve()?;
+        let advertised = listener.local_addr()?;
         listeners.push((listener, *id, peer.address));
         processes.insert(*id, Process { client, peer, spare, advertised, started: Instant::now(), state: None });
     }

@@ -260,10 +260,13 @@ impl dyn NodeHandle {
             capabilities.clients = NO;
         }
         if !supported.admin {
-            (capabilities.admin, capabilities.arm) = (NO, NO);
+            capabilities.admin = NO;
+            capabilities.arm = NO;
         }
         if !supported.faults {
-            (capabilities.crash, capabilities.links, capabilities.disks) = (NO, NO, NO);
+            capabilities.crash = NO;
+            capabilities.links = NO;
+            capabilities.disks = NO;
         }
         capabilities
     }

@@ -185,7 +185,8 @@ impl Folder {
     ) -> impl FnOnce() -> Result<FjallStorage, StorageError> + Send + use<> {
         let former = self.former(identity.node);
         let dir = node_dir(&self.path, identity.node);
-        let (file, stores) = (Arc::clone(&self.file), Arc::clone(&self.stores));
+        let file = Arc::clone(&self.file);
+        let stores = Arc::clone(&self.stores);
         move || {
             let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
             let (store, epoch) = storage.store();
@@ -274,7 +275,8 @@ fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
 /// the current user are removed.
 fn sweep(temporary: &Path) -> Option<()> {
     for entry in fs::read_dir(temporary).ok()?.flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         let is_ours =
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
         // A new directory is safe from removal, because it is locked before `cluster.toml` is

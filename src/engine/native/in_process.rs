@@ -258,10 +258,13 @@ impl Tasks {
     }
 
     fn start(&mut self, id: NodeId) {
-        let (open, has_met_peers) = (self.store(id), self.nodes.len() > 1);
+        let open = self.store(id);
+        let has_met_peers = self.nodes.len() > 1;
         let Some(task) = self.nodes.get_mut(&id) else { return };
-        let (mesh, service) = (self.places.mesh.clone(), Arc::clone(&task.service));
-        let (is_followed, is_wanted) = (service.events.commands_wanted(), self.spec.wants_commands.clone());
+        let mesh = self.places.mesh.clone();
+        let service = Arc::clone(&task.service);
+        let is_followed = service.events.commands_wanted();
+        let is_wanted = self.spec.wants_commands.clone();
         let mut handle = driver::start(driver::NodeSpec {
             options: options(id, &self.spec),
             remembered: Remembered { has_met_peers, ..Remembered::default() },
@@ -286,12 +289,15 @@ impl Tasks {
             versions: Box::new(BTreeMap::new),
         });
         task.starts += 1;
-        (task.ending, task.again) = (false, false);
+        task.ending = false;
+        task.again = false;
         service.set_run_state(RunState::Starting);
         let ended = std::mem::replace(&mut handle.ended, tokio::spawn(async { Ended::Stopped }));
-        let (requests, transfers) = (handle.requests.clone(), handle.transfers.clone());
+        let requests = handle.requests.clone();
+        let transfers = handle.transfers.clone();
         let mut report = handle.report.clone();
-        let (ends, start) = (self.ends.clone(), task.starts);
+        let ends = self.ends.clone();
+        let start = task.starts;
         tokio::spawn(async move {
             if report.wait_for(Option::is_some).await.is_ok() {
                 service.attach(requests, transfers, report);
@@ -311,11 +317,13 @@ impl Tasks {
         let Some(task) = self.nodes.get(&id) else {
             return Box::new(|_| Err(crate::storage::StorageError::Injected("no such node".into())));
         };
-        let (faults, disk) = (task.service.spec.disk.clone(), task.memory.clone());
+        let faults = task.service.spec.disk.clone();
+        let disk = task.memory.clone();
         match &self.folder {
             Some(folder) => {
                 let open = folder.store(identity);
-                let (dir, events) = (node_dir(&folder.path, id), task.service.events.clone());
+                let dir = node_dir(&folder.path, id);
+                let events = task.service.events.clone();
                 Box::new(move |sleep| {
                     let store = open()?;
                     // Open the journal only after the store has confirmed that the directory
@@ -394,7 +402,8 @@ fn first_members(id: NodeId, spec: &Spec) -> Configuration {
 }
 
 pub(super) fn options(id: NodeId, spec: &Spec) -> Options {
-    let (snapshot_entries, keep_entries) = (spec.snapshot_entries, spec.keep_entries);
+    let snapshot_entries = spec.snapshot_entries;
+    let keep_entries = spec.keep_entries;
     let configuration = first_members(id, spec);
     spec.timing.applied_to(Options { snapshot_entries, keep_entries, ..Options::new(id, configuration) })
 }

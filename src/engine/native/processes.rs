@@ -645,7 +645,8 @@ impl MembershipControl for ProcessCluster {
     fn forget(&mut self, node: NodeId) {
         // The node exits by itself when it learns that it was removed.
         if let Some(process) = self.processes.get_mut(&node) {
-            (process.forgotten, process.halts_on_purpose) = (true, true);
+            process.forgotten = true;
+            process.halts_on_purpose = true;
         }
     }
 }

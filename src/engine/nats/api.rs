@@ -105,7 +105,8 @@ impl Api {
         key: &[u8],
         change: impl Fn(Option<Bytes>) -> Option<Bytes>,
     ) -> Result<Option<Bytes>, RequestError> {
-        let (subject, get) = (subject_of(key), format!("$JS.API.STREAM.MSG.GET.{STREAM}"));
+        let subject = subject_of(key);
+        let get = format!("$JS.API.STREAM.MSG.GET.{STREAM}");
         for _ in 0..ATTEMPTS {
             let reply = self.request(&get, "", json!({"last_by_subj": subject}).to_string().as_bytes()).await;
             let reply = reply.map_err(|error| failed(false, error.why))?;
@@ -113,8 +114,8 @@ impl Api {
                 return Err(failed(false, why));
             }
             let data = reply["message"]["data"].as_str().and_then(from_base64).unwrap_or_default();
-            let (old, seq) =
-                (data.strip_prefix(b"+").map(Bytes::copy_from_slice), reply["message"]["seq"].as_u64().unwrap_or(0));
+            let old = data.strip_prefix(b"+").map(Bytes::copy_from_slice);
+            let seq = reply["message"]["seq"].as_u64().unwrap_or(0);
             if self.publish(&subject, change(old.clone()).as_ref(), Some(seq)).await? {
                 return Ok(old);
             }

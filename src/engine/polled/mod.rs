@@ -214,7 +214,8 @@ impl Member {
 
 impl NodeHandle for Polled {
     fn sighting(&self) -> Sighting {
-        let (cluster, now) = (&self.member.cluster, Instant::now());
+        let cluster = &self.member.cluster;
+        let now = Instant::now();
         let mut inner = lock(&self.member.inner);
         let Inner { track, sighting, sighted_at, .. } = &mut *inner;
         if sighted_at.is_some_and(|at| now < at + REFRESH_EVERY) {
@@ -224,9 +225,10 @@ impl NodeHandle for Polled {
         match (track.contact(), track.state(cluster.us(now), &mut lock(&cluster.directory))) {
             (Contact::Live { began_us, ended_us }, Some((identity, state))) => {
                 sighting.connection = ConnectionState::Live;
-                (sighting.identity, sighting.state) = (Some(Arc::new(identity)), Some(Arc::new(state)));
-                (sighting.current_at, sighting.heard_at) =
-                    (Some(cluster.instant(began_us)), Some(cluster.instant(ended_us)));
+                sighting.identity = Some(Arc::new(identity));
+                sighting.state = Some(Arc::new(state));
+                sighting.current_at = Some(cluster.instant(began_us));
+                sighting.heard_at = Some(cluster.instant(ended_us));
                 sighting.round_trip_us = Some(ended_us - began_us);
             }
             (Contact::Lost(SourceError { failure, why, .. }), _) => {

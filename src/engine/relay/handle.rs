@@ -38,7 +38,8 @@ impl Relay {
 
 impl NodeHandle for Relayed {
     fn sighting(&self) -> Sighting {
-        let (mut sighting, leases) = (self.member.sighting(), lock(&self.relay.leases));
+        let mut sighting = self.member.sighting();
+        let leases = lock(&self.relay.leases);
         if let Some(state) = sighting.state.as_mut().filter(|_| !leases.is_empty()).map(Arc::make_mut) {
             state.faults = leases.views(0);
             state.links =

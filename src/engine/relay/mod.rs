@@ -48,8 +48,10 @@ pub(super) struct Relay {
 
 impl Relay {
     pub(super) fn new(members: &[NodeId], session: u128, seed: u64) -> Arc<Self> {
-        let (clean, leases) = (Rules::new(members.iter().copied(), 0), Leases::new(members.iter().copied()));
-        let (rules, jitter) = (watch::Sender::new(clean.clone()), Mutex::new(Rng::new(seed)));
+        let clean = Rules::new(members.iter().copied(), 0);
+        let leases = Leases::new(members.iter().copied());
+        let rules = watch::Sender::new(clean.clone());
+        let jitter = Mutex::new(Rng::new(seed));
         Arc::new(Self { session, leases: Mutex::new(leases), clean, rules, jitter, processes: Mutex::default() })
     }
 
@@ -87,7 +89,8 @@ impl Relay {
         let find = move || members.get(&origin::owner(members.keys().copied(), ports.0, ports.1)?).copied();
         let from = spawn_blocking(find).await.ok()??;
         dialer.set_nodelay(true).and_then(|()| target.set_nodelay(true)).ok()?;
-        let ((from_dialer, to_dialer), (from_target, to_target)) = (dialer.split(), target.split());
+        let (from_dialer, to_dialer) = dialer.split();
+        let (from_target, to_target) = target.split();
         tokio::select! {
             end = self.forward(from_dialer, to_target, from, to) => end,
             end = self.forward(from_target, to_dialer, to, from) => end,

@@ -18,7 +18,8 @@ pub(super) fn owner(processes: impl IntoIterator<Item = u32>, from_port: u16, to
 }
 
 fn inode(from_port: u16, to_port: u16) -> Option<u64> {
-    let (from, to) = (format!(":{from_port:04X}"), format!(":{to_port:04X}"));
+    let from = format!(":{from_port:04X}");
+    let to = format!(":{to_port:04X}");
     BufReader::new(File::open("/proc/net/tcp").ok()?).lines().map_while(Result::ok).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
         let is_it = fields.next()?.ends_with(&from) && fields.next()?.ends_with(&to);

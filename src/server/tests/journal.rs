@@ -28,7 +28,8 @@ fn happened(term: u64, kind: EventKind) -> ClusterEventKind {
 }
 
 fn started(epoch: u64) -> ClusterEventKind {
-    let (last, snapshot) = (LogPosition::new(7, 2), Index(3));
+    let last = LogPosition::new(7, 2);
+    let snapshot = Index(3);
     happened(2, EventKind::Started { epoch: Epoch(epoch), last, snapshot, quarantined: false })
 }
 

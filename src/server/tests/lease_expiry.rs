@@ -84,7 +84,8 @@ async fn visit(seen: &Seen) {
 
 #[test]
 fn fault_survives_reconnects_but_expires_in_partition() {
-    let (node, seen) = (Arc::<FakeNode>::default(), Arc::<Seen>::default());
+    let node = Arc::<FakeNode>::default();
+    let seen = Arc::<Seen>::default();
     let mut sim = stage(&node, &seen);
     let is_cut = || lock(&node.rules).0.is_cut(NodeId(1), NodeId(3));
     until(&mut sim, 20, "the fault is put", is_cut);

@@ -58,7 +58,9 @@ impl AlarmLog {
             let changed =
                 || self.known.iter().position(|(known, seen)| *seen != real_us && is_same_kind(known, &alarm));
             if let Some((known, seen)) = unchanged.or_else(changed).and_then(|place| self.known.get_mut(place)) {
-                (known.kind, known.text, *seen) = (alarm.kind, alarm.text, real_us);
+                known.kind = alarm.kind;
+                known.text = alarm.text;
+                *seen = real_us;
                 continue;
             }
             self.numbered += 1;

@@ -146,7 +146,8 @@ impl Hub {
             _ if self.capabilities.is_own => SessionMode::Own,
             Some(armed) => {
                 let left = armed.until.saturating_duration_since(self.clock.now());
-                let (access, reason) = (armed.access, armed.reason.clone());
+                let access = armed.access;
+                let reason = armed.reason.clone();
                 SessionMode::Armed { access, left_us: left.as_micros() as u64, reason }
             }
             None => SessionMode::Observe,

@@ -19,7 +19,9 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
     if view.stopped {
         return Some("the cluster's clock is stopped: resume it first".into());
     }
-    let (mut up, mut down, mut paused) = (Vec::new(), Vec::new(), Vec::new());
+    let mut up = Vec::new();
+    let mut down = Vec::new();
+    let mut paused = Vec::new();
     for node in view.nodes.iter().filter(|node| view.members.is_voter(node.id)) {
         match &node.run_state {
             state if is_down(state) => down.push(node.id),
@@ -27,7 +29,8 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
             _ => up.push(node.id),
         }
     }
-    let (all, quorum) = (view.members.voters().len(), view.quorum());
+    let all = view.members.voters().len();
+    let quorum = view.quorum();
     if !view.members.is_majority(|voter| up.contains(&voter)) {
         let are = |nodes: &[NodeId], what: &str| {
             let are = if let [_] = nodes { "is" } else { "are" };

@@ -95,7 +95,8 @@ impl Backups {
             match part(node, handle.ask(ControlRequest::ReadBackup { piece }, None, spec.within).await)? {
                 BackupPart::Piece(bytes) => file.write(&bytes)?,
                 BackupPart::End { size_bytes, checksum } => {
-                    (covers.size_bytes, covers.checksum) = (size_bytes, checksum);
+                    covers.size_bytes = size_bytes;
+                    covers.checksum = checksum;
                     break;
                 }
                 BackupPart::Begun { .. } => return Err(unexpected(node).into()),

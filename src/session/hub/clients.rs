@@ -318,14 +318,15 @@ impl Clients {
                 Place::NotOpen => {}
             }
             let _one_opens = tokio::select! {
-                biased;
-                opening = sessions.opening.lock() => opening,
-                () = began.deadline.passed(&*self.shared.clock) => {
-                    let why = "no session could be opened in time; check the nodes with `status`".into();
-                    let (outcome, took_us) = (ClientOutcome::NotApplied { reason: why }, self.now_us() - began.at_us);
-                    return Err(Answer::Client { outcome, node: None, took_us });
-                }
-            };
+                            biased;
+                            opening = sessions.opening.lock() => opening,
+                            () = began.deadline.passed(&*self.shared.clock) => {
+                                let why = "no session could be opened in time; check the nodes with `status`".into();
+            let outcome = ClientOutcome::NotApplied { reason: why };
+            let took_us = self.now_us() - began.at_us;
+                                return Err(Answer::Client { outcome, node: None, took_us });
+                            }
+                        };
             if !matches!(sessions.place(self.now_us()), Place::NotOpen) {
                 continue;
             }
@@ -360,8 +361,10 @@ impl Clients {
 
     /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
     async fn ask(&self, request: &ControlRequest, via: Option<NodeId>, began: Began) -> Answer {
-        let (clock, deadline) = (&self.shared.clock, began.deadline);
-        let (mut hint, mut last) = (None, None);
+        let clock = &self.shared.clock;
+        let deadline = began.deadline;
+        let mut hint = None;
+        let mut last = None;
         let is_local =
             matches!(request, ControlRequest::Read { level: Level::Local, .. } | ControlRequest::Translate(_));
         let mut standing = RequestState::new(request);

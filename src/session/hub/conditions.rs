@@ -128,7 +128,9 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
                     || node.commit != end
                     || node.applied != end
                 {
-                    let (id, at, applied) = (node.id, or_dash(node.last), or_dash(node.applied));
+                    let id = node.id;
+                    let at = or_dash(node.last);
+                    let applied = or_dash(node.applied);
                     return Err(format!("{id} is at {at}, applied {applied}; the leader is at {}", or_dash(last)));
                 }
                 if node.is_quarantined() {

@@ -72,7 +72,8 @@ impl Hub {
     /// Waits briefly for most endpoints to agree, so that the fastest one does not decide which
     /// cluster is shown.
     async fn choose_cluster(&mut self) {
-        let (given, began) = (self.launcher.addresses(), self.clock.now());
+        let given = self.launcher.addresses();
+        let began = self.clock.now();
         while self.nodes.is_connecting(&given) {
             let all = self.nodes.all();
             let (agreeing, listed) =
@@ -93,7 +94,8 @@ impl Hub {
     /// Fails if the endpoints belong to different clusters. Otherwise, a command would go to
     /// whichever cluster responded first.
     pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
-        let (given, until) = (self.launcher.addresses(), self.clock.now() + OTHERS_WITHIN);
+        let given = self.launcher.addresses();
+        let until = self.clock.now() + OTHERS_WITHIN;
         while self.nodes.is_connecting(&given) && self.clock.now() < until {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
             self.nodes.look(self.clock.now());

@@ -102,7 +102,8 @@ impl Hub {
     pub(super) fn on_event(&mut self, event: ClusterEvent) {
         self.safety.record_event(&event);
         let ClusterEvent { at_us, mut what, .. } = event;
-        let (masks, commands) = (self.masks_values(), self.commands());
+        let masks = self.masks_values();
+        let commands = self.commands();
         if let ClusterEventKind::Applied { index, after, command, .. } = &mut what {
             // Skip commands that another node has already reported.
             if *index <= self.events.last_applied {

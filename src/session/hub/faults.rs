@@ -290,7 +290,8 @@ impl OwnFaults {
     fn change(&mut self, except: Option<u64>, now: Instant, change: impl Fn(&mut OwnFault)) -> Changed {
         let mut changed = Changed { heal: Vec::new(), put: Vec::new() };
         for fault in self.all.iter_mut().filter(|fault| Some(fault.number) != except) {
-            let (nodes, text) = (fault.nodes.clone(), fault.text.clone());
+            let nodes = fault.nodes.clone();
+            let text = fault.text.clone();
             change(fault);
             if fault.text == text {
                 continue;

@@ -84,7 +84,8 @@ impl Hub {
             node.handle.refresh();
         }
         let is_missing = |node: &super::nodes::Node| {
-            let (before, now) = (&node.sighting, node.handle.sighting());
+            let before = &node.sighting;
+            let now = node.handle.sighting();
             let is_old = before.state.as_ref().map(Arc::as_ptr) == now.state.as_ref().map(Arc::as_ptr);
             is_old && node.is_live() && now.connection == before.connection
         };

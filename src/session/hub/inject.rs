@@ -55,7 +55,8 @@ impl Hub {
             return;
         }
         let now = self.clock.now();
-        let (mut live, mut states) = (BTreeMap::new(), BTreeMap::new());
+        let mut live = BTreeMap::new();
+        let mut states = BTreeMap::new();
         for node in self.nodes.ids() {
             if let Some(epoch) = self.nodes.greeted(node) {
                 live.insert(node, epoch);
@@ -69,7 +70,8 @@ impl Hub {
             let Some(epoch) = live.get(&node).copied() else { continue };
             let asked = self.ask_nodes(vec![(node, ControlRequest::Fault(fault), None)], ANSWER_WITHIN);
             self.later(asked, move |hub, answers| {
-                let (taken, now) = (refusals(&answers).is_empty(), hub.clock.now());
+                let taken = refusals(&answers).is_empty();
+                let now = hub.clock.now();
                 if let Some(fault) = hub.own.get(number) {
                     fault.place(node, epoch, taken, now);
                 }

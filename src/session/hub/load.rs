@@ -70,7 +70,8 @@ impl Load {
                     lock(&count).held_back += 1;
                     continue;
                 }
-                let (clients, count) = (clients.clone(), Arc::clone(&count));
+                let clients = clients.clone();
+                let count = Arc::clone(&count);
                 requests.spawn(async move {
                     let answer = clients.submit(commands.generate(number), None, None).await;
                     let mut count = lock(&count);

@@ -58,7 +58,8 @@ impl Hub {
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
             self.start_new(new, first)?;
         }
-        let (removed, done) = (plan.removed, format!("{}; {}", done(operation), plan.tolerance()));
+        let removed = plan.removed;
+        let done = format!("{}; {}", done(operation), plan.tolerance());
         let done = if plan.steps.is_empty() { format!("nothing to change: {done}") } else { done };
         let changed = carry_out(plan, self.clients.clone(), self.publisher.subscribe(), Arc::clone(&self.clock));
         self.later(changed, move |hub, result: Result<(), Refused>| {
@@ -207,7 +208,8 @@ impl Step {
         mut views: watch::Receiver<Arc<ClusterView>>,
         clock: &Arc<dyn SessionClock>,
     ) -> Result<Configuration, Refused> {
-        let (until, mut silent_until) = (clock.now() + STEP_WITHIN, clock.now() + SILENT_FOR);
+        let until = clock.now() + STEP_WITHIN;
+        let mut silent_until = clock.now() + SILENT_FOR;
         let mut may_be_taken = false;
         loop {
             let answer = clients.change_members(self.changes.clone(), self.now.index()).await;
@@ -266,7 +268,8 @@ impl Step {
     }
 
     fn not_yet(&self, view: &ClusterView) -> Refused {
-        let (now, wanted) = (&view.members, &self.wanted);
+        let now = &view.members;
+        let wanted = &self.wanted;
         let why =
             format!("the members are {now} and not {wanted} yet; the change may still complete: check with `status`");
         Refused::unknown(why)

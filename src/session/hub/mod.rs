@@ -188,7 +188,8 @@ impl Hub {
         let (operations, asked) = mpsc::channel(256);
         self.publish();
         let observations = self.events.take_receiver();
-        let (capabilities, commands) = (self.capabilities, self.commands());
+        let capabilities = self.capabilities;
+        let commands = self.commands();
         if machine::is_foreign(commands) {
             self.clients.translate();
         }
@@ -198,7 +199,8 @@ impl Hub {
             lock(self.safety.judge()).enable_value_checks();
         }
         let backups = Backups::new(self.clients.clone(), self.spec.mask_values == Some(true));
-        let (view, clients) = (self.publisher.subscribe(), SessionClients(Some(self.clients.clone())));
+        let view = self.publisher.subscribe();
+        let clients = SessionClients(Some(self.clients.clone()));
         let session = Session { operations, observations, view, capabilities, commands, clients, backups };
         (session, Guard::new(tokio::spawn(self.run(asked))))
     }

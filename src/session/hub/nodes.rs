@@ -361,7 +361,8 @@ impl Nodes {
 
     /// Returns the nodes' new events in time order, and the number of events that were missed.
     pub(super) fn take_events(&mut self, now_us: u64) -> (Vec<ClusterEvent>, u64) {
-        let (mut events, mut missed) = (Vec::new(), 0_u64);
+        let mut events = Vec::new();
+        let mut missed = 0_u64;
         let direct: Vec<_> = self.open.iter().filter(|node| node.is_direct()).map(Node::id).collect();
         for node in &mut self.open {
             if node.is_shared() && direct.contains(&node.id()) {
@@ -468,7 +469,8 @@ impl Nodes {
 
     fn view_of(&mut self, id: NodeId, now: Instant) -> NodeView {
         let Some(node) = self.get(id) else { return self.unreached(id, now) };
-        let (sighting, address) = (node.sighting.clone(), node.address.clone());
+        let sighting = node.sighting.clone();
+        let address = node.address.clone();
         self.unreached_since.remove(&id);
         let identity = sighting.identity.as_deref();
         let epoch = identity.map(|identity| identity.epoch);
@@ -491,7 +493,8 @@ impl Nodes {
         };
         let age = |at: Instant| now.saturating_duration_since(at).as_micros() as u64;
         if let Some(state) = state {
-            (view.surroundings, view.reported_us) = (state.surroundings.clone(), state.now_us);
+            view.surroundings = state.surroundings.clone();
+            view.reported_us = state.now_us;
             view.sent.clone_from(&state.sent);
             view.tail = Arc::clone(&state.tail);
         }

@@ -87,7 +87,9 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
 
 /// Returns an alarm if the node belongs to a different cluster.
 pub(super) fn alarm(node: &Node, all: &[Node], (cluster, name): &Cluster) -> Option<Alarm> {
-    let (id, address, (its_cluster, other)) = (node.id()?, &node.address, cluster_of(node)?);
+    let id = node.id()?;
+    let address = &node.address;
+    let (its_cluster, other) = cluster_of(node)?;
     let text = if its_cluster == cluster && is_outsider(node, all) {
         format!(
             "{address} is {id} of another cluster with the same name ({name}) and is ignored; the two have no member in common"

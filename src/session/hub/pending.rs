@@ -150,7 +150,9 @@ impl Hub {
         }
         let view = self.publisher.latest();
         let mut answers = Vec::new();
-        let (launcher, nodes, now) = (&self.launcher, &self.nodes, self.clock.now());
+        let launcher = &self.launcher;
+        let nodes = &self.nodes;
+        let now = self.clock.now();
         self.pending.transitions.retain(|pending| {
             let states = || pending.nodes.iter().map(|node| (*node, view.node(*node).map(|node| &node.run_state)));
             let names = format_node_ids(&pending.nodes);

@@ -78,7 +78,8 @@ impl Hub {
             asks.into_iter().map(|ask| self.ask_nodes(vec![ask], ANSWER_WITHIN)).collect();
         let clock = Arc::clone(&self.clock);
         async move {
-            let (mut answers, mut over) = (Answers::new(), None);
+            let mut answers = Answers::new();
+            let mut over = None;
             loop {
                 let enough = async {
                     match over {

@@ -118,7 +118,8 @@ impl Hub {
             // In a cluster that the console started, all faults belong to this session and never
             // expire.
             for fault in &mut faults {
-                (fault.left_us, fault.by) = (None, None);
+                fault.left_us = None;
+                fault.by = None;
             }
         }
         for what in told {

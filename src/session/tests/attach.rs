@@ -57,7 +57,9 @@ async fn answer(
     tell: mpsc::UnboundedSender<FromConsole>,
 ) {
     let mut whole = sample_state(1, 1);
-    (whole.id, whole.own, whole.members) = (own.status.id, Some(own), members);
+    whole.id = own.status.id;
+    whole.own = Some(own);
+    whole.members = members;
     while let Ok(Some(said)) = talk.reader.next::<FromConsole>().await {
         let back = match &said {
             FromConsole::Follow(_) => FromNode::State { number: 1, state: Box::new(whole.clone()) },
@@ -72,7 +74,9 @@ async fn answer(
         }
         // Entry 7 is a no-op, and the events for entries 10 and 11 are missing.
         for (index, after) in [(5, 4), (6, 5), (8, 6), (6, 5), (9, 8), (12, 11)] {
-            let (node, index, after) = (whole.id, Index(index), Index(after));
+            let node = whole.id;
+            let index = Index(index);
+            let after = Index(after);
             let what = ClusterEventKind::Applied { node, index, after, command: "SET a 1".into() };
             if commands && talk.writer.send(&FromNode::Event(ClusterEvent { number: 1, at_us: 1, what })).await.is_err()
             {

@@ -162,7 +162,8 @@ impl Inner {
         self.probes.detach(node);
         if let Some(host) = self.hosts.get_mut(&node) {
             host.forget_clients();
-            (host.is_up, host.paused) = (false, false);
+            host.is_up = false;
+            host.paused = false;
             host.service.set_run_state(run_state);
         }
     }
@@ -283,7 +284,8 @@ impl Inner {
     /// Connects a node that has just started, and publishes its first report.
     fn begin(&mut self, node: NodeId) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
-        (host.is_up, host.last_command) = (true, None);
+        host.is_up = true;
+        host.last_command = None;
         host.report = watch::Sender::new(None);
         host.service.attach(host.requests.clone(), host.transfers.clone(), host.report.subscribe());
         self.publish(node, None);

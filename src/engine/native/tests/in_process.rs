@@ -146,7 +146,8 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
         view.leader().map(|leader| (leader.id, leader.status().map(|status| status.hard_state.current_term)))
     };
     let view = cluster.until("a leader is told", |view| view.leader().is_some()).await;
-    let (led, sent) = (leads(&view), heartbeats_sent(&view));
+    let led = leads(&view);
+    let sent = heartbeats_sent(&view);
     cluster.all_good(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
     let view = cluster.view();
     assert_eq!(leads(&view), led, "no election");

@@ -158,7 +158,8 @@ async fn breakpoint_stops_the_clock_and_step_advances_it() {
     assert!(view.leader().is_none_or(|leader| !leader.is_running()), "nobody has won yet");
     let mut votes = 0;
     for _ in 0..40 {
-        let (before_us, step) = (cluster.view().now_us, cluster.good("step").await);
+        let before_us = cluster.view().now_us;
+        let step = cluster.good("step").await;
         assert!(said(&step).starts_with("stopped at"), "{step:?}");
         votes += u64::from(said(&step).contains("RequestVote"));
         assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");

@@ -90,7 +90,8 @@ pub(super) struct Branches {
 impl Branches {
     pub(super) fn new(spec: Spec, script: RunScript, run: Run, console: Console) -> Self {
         let present = Branch { name: MAIN.to_owned(), run };
-        let (others, waiting) = (Vec::new(), BTreeSet::new());
+        let others = Vec::new();
+        let waiting = BTreeSet::new();
         let checkpoints = Checkpoints::new(spec, script.drawn.clone());
         Self { script, console, present, others, breakpoint: None, waiting, asking: 0, checkpoints }
     }
@@ -107,7 +108,8 @@ impl Branches {
             self.show();
             self.checkpoints.keep_up(&self.present.run);
             // If the simulation has fallen behind real time, do not speed up to compensate.
-            let (now, step) = (std::time::Instant::now(), Duration::from_millis(STEP_MS));
+            let now = std::time::Instant::now();
+            let step = Duration::from_millis(STEP_MS);
             due = (due + step).max(now.checked_sub(step).unwrap_or(now));
             std::thread::sleep(due.saturating_duration_since(now));
         }
@@ -280,14 +282,16 @@ impl Branches {
             self.checkpoints.park(self.others.remove(oldest).run);
         }
         self.breakpoint = None;
-        let (asking, waiting) = (self.asking, std::mem::take(&mut self.waiting));
+        let asking = self.asking;
+        let waiting = std::mem::take(&mut self.waiting);
         self.waiting = waiting.iter().copied().filter(|id| *id == asking).collect();
         for id in waiting.into_iter().filter(|id| *id != asking) {
             let why = "the console switched branches before the operation finished".to_owned();
             self.console.tell(Observation::Answered { id, answer: Answer::TimedOut { why } });
         }
         self.note_scripts();
-        let (name, at_us) = (self.present.name.clone(), self.present.run.now_us());
+        let name = self.present.name.clone();
+        let at_us = self.present.run.now_us();
         self.console.tell(Observation::Branch { name, at_us });
         // Republish the branch's view even if it has not changed.
         self.present.run.session.view.mark_changed();
@@ -347,7 +351,8 @@ impl Branches {
 
     /// Describes the first event at which the current branch and the named branch differ.
     fn compare(&self, name: &str) -> Result<String, String> {
-        let (here, there) = (&self.present, &self.others[self.named(name)?]);
+        let here = &self.present;
+        let there = &self.others[self.named(name)?];
         let event = |branch: &Branch, number: usize| {
             number.checked_sub(branch.run.forgotten).and_then(|place| branch.run.events.get(place).cloned())
         };

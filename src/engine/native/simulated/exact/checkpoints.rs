@@ -68,7 +68,9 @@ impl Checkpoints {
         }
         self.coming = None;
         while self.parked.len() >= PARKED_MAX {
-            let (every_us, before, mut kept) = (self.every_us, self.parked.len(), BTreeSet::new());
+            let every_us = self.every_us;
+            let before = self.parked.len();
+            let mut kept = BTreeSet::new();
             self.parked.retain(|(at_us, run)| {
                 at_us.is_multiple_of(every_us) && run.is_part_of(&present.asked) && kept.insert(*at_us)
             });
@@ -78,7 +80,9 @@ impl Checkpoints {
         let has = |at_us: u64| self.parked.iter().any(|(of, run)| *of == at_us && run.is_part_of(&present.asked));
         let mut wanted = (1..=now_us / self.every_us).map(|count| count * self.every_us);
         let Some(at_us) = wanted.find(|at_us| !has(*at_us)) else { return };
-        let (spec, drawn, asked) = (self.spec.clone(), self.drawn.clone(), present.asked.clone());
+        let spec = self.spec.clone();
+        let drawn = self.drawn.clone();
+        let asked = present.asked.clone();
         let (brought, coming) = channel();
         let thread = std::thread::Builder::new().name("checkpoint".into()).spawn(move || {
             if let Ok(mut run) = Run::start(&spec, drawn.as_ref()) {

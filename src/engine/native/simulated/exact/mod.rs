@@ -67,7 +67,8 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     let (first, capabilities, commands) =
         started.recv().unwrap_or_else(|_| Err(no_thread(std::io::Error::other("it exited immediately"))))?;
     shown.send_replace(first);
-    let (clients, backups) = (SessionClients::default(), Backups::default());
+    let clients = SessionClients::default();
+    let backups = Backups::default();
     let session = Session { operations, observations, view: seen, capabilities, commands, clients, backups };
     // A panic in the simulation indicates a bug, so report it as a violation.
     let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(HaltReason::Violation)));

@@ -75,7 +75,8 @@ impl Run {
             let (session, guard) = serve(spec, simulated);
             (session, guard, shared, Instant::now())
         });
-        let (asked, events) = (Vec::new(), VecDeque::new());
+        let asked = Vec::new();
+        let events = VecDeque::new();
         Ok(Self { runtime, session, guard, shared, began, at_ms: 0, asked, events, forgotten: 0 })
     }
 
@@ -109,7 +110,8 @@ impl Run {
     pub(super) fn ask(&mut self, request: Request) -> Option<Answer> {
         // `Quit` is not recorded, because a replay should keep running.
         if request.operation != Operation::Quit {
-            let (line, within) = (grammar::print(&request.operation), request.within);
+            let line = grammar::print(&request.operation);
+            let within = request.within;
             self.asked.push(AskedAt { at_ms: self.at_ms, line, within });
         }
         if let Operation::Simulation(operation) = request.operation {

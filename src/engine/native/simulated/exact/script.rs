@@ -73,7 +73,8 @@ impl RunScript {
     #[must_use]
     pub fn new(seed: u64, nodes: u64, pace: Pace) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
-        let (pace, asked) = ((pace.cluster, pace.real), Vec::new());
+        let pace = (pace.cluster, pace.real);
+        let asked = Vec::new();
         Self { format: FORMAT, program, seed, nodes, pace, drawn: None, asked, from_ms: None }
     }
 
