@@ -15,8 +15,8 @@ use crate::server::control::protocol::FollowDetail;
 use crate::server::control::tokens::{Token, random_session};
 use crate::session::clock::SessionClock;
 use crate::session::groups::SurveyGroups;
-use crate::session::hub::{FaultsLast, Hub, HubSpec};
-use crate::session::launcher::{Launcher, Origin};
+use crate::session::hub::{FaultsLast, Hub, HubConfig};
+use crate::session::launcher::{ClusterInfo, Launcher};
 use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, Session};
 use crate::transport::clock::ClusterClock;
@@ -126,9 +126,9 @@ impl AttachSpec {
 
     /// Returns a function that connects to nodes, and the hub's configuration. Both use the same
     /// new session ID.
-    pub(super) fn split(&self) -> (Dial, HubSpec) {
+    pub(super) fn split(&self) -> (Dial, HubConfig) {
         let session = random_session();
-        let dial = member::wire(ConnectionSpec {
+        let dial = member::dialer(ConnectionSpec {
             net: Arc::clone(&self.net),
             address: String::new(),
             access: self.access,
@@ -140,7 +140,7 @@ impl AttachSpec {
             // The hub replaces this subscription right after connecting.
             detail: FollowDetail::States { every_ms: 1_000 },
         });
-        let hub = HubSpec {
+        let hub = HubConfig {
             session,
             access: self.access,
             faults_last: self.faults_last,
@@ -169,11 +169,11 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
         "Check that a node is running there, and that this is its control address. For etcd, use \
          etcd://HOST:PORT"
     };
-    let launcher = Elsewhere { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
+    let launcher = RemoteCluster { dial, addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
-    hub.reached().await.map_err(|error| match error {
-        ClusterError::NoAnswer { why } => ClusterError::NoAnswer { why: format!("{why}. {advice}") },
+    hub.wait_for_first_response().await.map_err(|error| match error {
+        ClusterError::NoAnswer { why: reason } => ClusterError::NoAnswer { why: format!("{reason}. {advice}") },
         other => other,
     })?;
     if spec.requires_one_cluster {
@@ -183,19 +183,19 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
 }
 
 /// The launcher of a cluster that the console did not start.
-struct Elsewhere {
+struct RemoteCluster {
     dial: Dial,
     addresses: Vec<String>,
     clock: ClusterClock,
 }
 
-impl Launcher for Elsewhere {
+impl Launcher for RemoteCluster {
     fn capabilities(&self) -> Capabilities {
         CAPABILITIES
     }
 
-    fn origin(&self) -> Origin {
-        Origin {
+    fn info(&self) -> ClusterInfo {
+        ClusterInfo {
             name: String::new(),
             hosting: Hosting::Attached,
             seed: 0,

@@ -22,8 +22,8 @@ use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, Pac
 use crate::node::driver::HaltReason;
 use crate::raft::{Epoch, NodeId};
 use crate::session::clock::SessionClock;
-use crate::session::hub::{Hub, HubSpec};
-use crate::session::launcher::{ALL_ENDED, Launcher, Origin, ProcessControl, ProcessStatus};
+use crate::session::hub::{Hub, HubConfig};
+use crate::session::launcher::{ClusterInfo, Launcher, ProcessControl, ProcessStatus, SHUTDOWN_MESSAGE};
 use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, Session};
 use crate::transport::clock::ClusterClock;
@@ -158,12 +158,12 @@ impl LocalSpec {
 
     /// Checks that the output of `--version` starts with `prefix`.
     pub(super) fn check_program(&self, prefix: &str, advice: &str) -> Result<(), String> {
-        let why = match self.command().arg("--version").output() {
+        let reason = match self.command().arg("--version").output() {
             Ok(output) if output.stdout.starts_with(prefix.as_bytes()) => return Ok(()),
             Ok(_) => format!("its --version does not report `{prefix}`"),
             Err(error) => error.to_string(),
         };
-        Err(format!("cannot run {}: {why}. {advice}, or pass its path with --program", self.program.display()))
+        Err(format!("cannot run {}: {reason}. {advice}, or pass its path with --program", self.program.display()))
     }
 }
 
@@ -233,7 +233,7 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
     for id in ids {
         cluster.restart(id, None);
     }
-    let (session, guard) = Hub::new(HubSpec { outlives_session: false, ..hub }, Box::new(cluster)).serve();
+    let (session, guard) = Hub::new(HubConfig { outlives_session: false, ..hub }, Box::new(cluster)).serve();
     Ok((session, guard, addresses))
 }
 
@@ -260,9 +260,9 @@ impl Launcher for LocalCluster {
         CAPABILITIES
     }
 
-    fn origin(&self) -> Origin {
+    fn info(&self) -> ClusterInfo {
         let data_dir = format!("{} (removed on exit)", self.directory.path().display());
-        Origin {
+        ClusterInfo {
             name: self.info.name.clone(),
             hosting: Hosting::Processes,
             seed: self.spec.seed,
@@ -287,7 +287,7 @@ impl Launcher for LocalCluster {
         for node in self.nodes() {
             self.kill(node);
         }
-        Box::pin(std::future::ready(ALL_ENDED.to_owned()))
+        Box::pin(std::future::ready(SHUTDOWN_MESSAGE.to_owned()))
     }
 
     fn process_status(&self) -> Option<&dyn ProcessStatus> {
@@ -320,7 +320,7 @@ impl ProcessStatus for LocalCluster {
         process.state.clone().or_else(|| (!has_answered).then_some(RunState::Starting))
     }
 
-    fn worst(&self) -> Option<HaltReason> {
+    fn worst_halt(&self) -> Option<HaltReason> {
         None
     }
 }
@@ -333,8 +333,8 @@ impl ProcessControl for LocalCluster {
             let last =
                 log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
             let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
-            let why = format!("{} exited with {status}{last}", self.info.name);
-            self.processes.get_mut(&id)?.state = Some(RunState::Halted { why });
+            let reason = format!("{} exited with {status}{last}", self.info.name);
+            self.processes.get_mut(&id)?.state = Some(RunState::Halted { why: reason });
             Some((id, String::new()))
         });
         ended.collect()

@@ -13,11 +13,11 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::net::BoxFuture;
 
 /// The message for the user after the nodes have been shut down together with the session.
-pub(crate) const ALL_ENDED: &str = "all nodes have stopped, all stores are closed";
+pub(crate) const SHUTDOWN_MESSAGE: &str = "all nodes have stopped, all stores are closed";
 
 /// Details of a cluster that its nodes do not report.
 #[derive(Clone, Debug)]
-pub struct Origin {
+pub struct ClusterInfo {
     /// The cluster name to show until a node reports one.
     pub name: String,
     pub hosting: Hosting,
@@ -34,7 +34,7 @@ pub trait Launcher: Send + 'static {
     /// Returns the operations that this kind of cluster supports.
     fn capabilities(&self) -> Capabilities;
 
-    fn origin(&self) -> Origin;
+    fn info(&self) -> ClusterInfo;
 
     fn clock(&self) -> Arc<dyn SessionClock>;
 
@@ -91,7 +91,7 @@ pub trait ProcessStatus {
     fn run_state(&self, view: &NodeView) -> Option<RunState>;
 
     /// Returns the most severe reason for which a node has halted unexpectedly.
-    fn worst(&self) -> Option<HaltReason>;
+    fn worst_halt(&self) -> Option<HaltReason>;
 }
 
 /// Kills, restarts and pauses the nodes that a launcher has started.

@@ -28,7 +28,7 @@ pub const READ_ONLY: &str =
     "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
 
 /// The error message for a membership change that must be made with `raft-tui ctl member`.
-pub const MEMBERS_BY_CTL: &str =
+pub const USE_CTL_MEMBER: &str =
     "change the members of this cluster with `raft-tui ctl member`, which shows its plan first";
 
 /// The properties of a member that stay fixed until it restarts.
@@ -102,13 +102,13 @@ impl MemberState {
 
 /// A snapshot of everything that the console knows about a member.
 #[derive(Clone, Debug)]
-pub struct Sighting {
+pub struct MemberSnapshot {
     pub connection: ConnectionState,
     pub identity: Option<Arc<MemberIdentity>>,
     /// The member's last reported state, which may predate a restart.
     pub state: Option<Arc<MemberState>>,
     /// The time at which the member last responded.
-    pub heard_at: Option<Instant>,
+    pub last_seen_at: Option<Instant>,
     /// The member's reported state is at least as recent as this time.
     pub current_at: Option<Instant>,
     /// False for a node in this process.
@@ -118,7 +118,7 @@ pub struct Sighting {
     pub bytes: u64,
 }
 
-impl Sighting {
+impl MemberSnapshot {
     /// Returns the member's latest report.
     #[must_use]
     pub fn report(&self) -> Option<&NodeReport> {
@@ -127,13 +127,13 @@ impl Sighting {
 }
 
 /// A member's reply to a request, or the error that prevented a reply.
-pub type Answered = Result<NodeReply, RequestError>;
+pub type ReplyResult = Result<NodeReply, RequestError>;
 
 /// A future for the reply to an in-flight request.
-pub trait Asked: Future<Output = Answered> + Send + Unpin {
-    /// Stops waiting for the reply, and returns the outcome as far as it is known. Returns `None`
+pub trait ReplyFuture: Future<Output = ReplyResult> + Send + Unpin {
+    /// Stops waiting for the reply, and returns what is known of the outcome. Returns `None`
     /// if the node enforces the timeout itself, in which case the caller should keep waiting.
-    fn give_up(&mut self) -> Option<Answered>;
+    fn give_up(&mut self) -> Option<ReplyResult>;
 
     /// Whether the request is still waiting for a connection.
     fn is_unsent(&self) -> bool {
@@ -143,12 +143,12 @@ pub trait Asked: Future<Output = Answered> + Send + Unpin {
 
 /// A handle for observing one member and sending requests to it. No method blocks.
 pub trait NodeHandle: Send + Sync + 'static {
-    fn sighting(&self) -> Sighting;
+    fn snapshot(&self) -> MemberSnapshot;
 
     /// Returns the member's term if it is reachable and claims to be the leader.
     fn leads(&self) -> Option<Term> {
-        let sighting = self.sighting();
-        let report = sighting.report().filter(|_| sighting.connection == ConnectionState::Live)?;
+        let snapshot = self.snapshot();
+        let report = snapshot.report().filter(|_| snapshot.connection == ConnectionState::Live)?;
         (report.role == Some(Role::Leader)).then_some(report.term.unwrap_or_default())
     }
 
@@ -162,7 +162,7 @@ pub trait NodeHandle: Send + Sync + 'static {
 
     /// Returns a future that resolves when the member has a new event or disconnects. Returns
     /// `None` if the member must be polled for changes instead.
-    fn news(&self) -> Option<BoxFuture<'static, ()>> {
+    fn changed(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
@@ -175,7 +175,7 @@ pub trait NodeHandle: Send + Sync + 'static {
     }
 
     /// Sends a request once. A native node refuses it if `if_unchanged` no longer holds.
-    fn send(&self, _request: ControlRequest, _if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, _request: ControlRequest, _if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         unsupported(READ_ONLY)
     }
 }
@@ -202,52 +202,52 @@ impl MemberCapabilities {
 pub type Dial = Arc<dyn Fn(&str) -> Arc<dyn NodeHandle> + Send + Sync>;
 
 /// A reply future for a request that is assumed to have reached the member.
-struct Sent(BoxFuture<'static, Answered>);
+struct Sent(BoxFuture<'static, ReplyResult>);
 
 impl Future for Sent {
-    type Output = Answered;
+    type Output = ReplyResult;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answered> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<ReplyResult> {
         self.0.as_mut().poll(context)
     }
 }
 
-impl Asked for Sent {
-    fn give_up(&mut self) -> Option<Answered> {
+impl ReplyFuture for Sent {
+    fn give_up(&mut self) -> Option<ReplyResult> {
         Some(Err(RequestError { maybe_acted: true, why: "no response in time".into() }))
     }
 }
 
 /// Wraps a future as a pending reply. If the caller gives up, the outcome is unknown.
-pub fn asked(reply: impl Future<Output = Answered> + Send + 'static) -> Box<dyn Asked> {
+pub fn reply_with(reply: impl Future<Output = ReplyResult> + Send + 'static) -> Box<dyn ReplyFuture> {
     Box::new(Sent(Box::pin(reply)))
 }
 
 /// Returns a reply that succeeds immediately.
 #[must_use]
-pub fn done() -> Box<dyn Asked> {
-    asked(ready(Ok(NodeReply::Done(String::new()))))
+pub fn done() -> Box<dyn ReplyFuture> {
+    reply_with(ready(Ok(NodeReply::Done(String::new()))))
 }
 
 /// Returns a reply that refuses the request as unsupported.
 #[must_use]
-pub fn unsupported(why: &str) -> Box<dyn Asked> {
-    asked(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, why: why.to_owned() })))
+pub fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
+    reply_with(ready(Ok(NodeReply::Refused { code: RefusalCode::Unsupported, why: reason.to_owned() })))
 }
 
 impl dyn NodeHandle {
     /// Sends a request once, and gives up if no reply arrives in time.
-    pub(super) fn ask(
+    pub(super) fn send_with_timeout(
         &self,
         request: ControlRequest,
         if_unchanged: Option<Precondition>,
-        within: Duration,
-    ) -> BoxFuture<'static, Answered> {
-        let mut asked = self.send(request, if_unchanged);
+        timeout: Duration,
+    ) -> BoxFuture<'static, ReplyResult> {
+        let mut sent = self.send(request, if_unchanged);
         Box::pin(async move {
-            match tokio::time::timeout(within, &mut asked).await.ok().or_else(|| asked.give_up()) {
+            match tokio::time::timeout(timeout, &mut sent).await.ok().or_else(|| sent.give_up()) {
                 Some(answered) => answered,
-                None => asked.await,
+                None => sent.await,
             }
         })
     }

@@ -45,14 +45,16 @@ pub enum OperationOutcome {
 impl OperationOutcome {
     /// Classifies the result of a request. `commands` decodes the state machine's reply.
     #[must_use]
-    pub fn of(asked: AskResult, commands: &dyn CommandSet) -> Self {
-        match asked {
+    pub fn of(result: AskResult, commands: &dyn CommandSet) -> Self {
+        match result {
             AskResult::Answered(Answer::Client { outcome, node, .. }) => Self::of_client(outcome, node, commands),
-            AskResult::Answered(Answer::Refused { code, why }) => Self::Fail { code, why: safe(&why) },
-            AskResult::Answered(Answer::TimedOut { why }) => {
-                Self::Info { code: RefusalCode::TimedOut, why: safe(&why) }
+            AskResult::Answered(Answer::Refused { code, why: reason }) => Self::Fail { code, why: safe(&reason) },
+            AskResult::Answered(Answer::TimedOut { why: reason }) => {
+                Self::Info { code: RefusalCode::TimedOut, why: safe(&reason) }
             }
-            AskResult::Answered(Answer::Done(said)) => Self::Fail { code: RefusalCode::Invalid, why: safe(&said) },
+            AskResult::Answered(Answer::Done(message)) => {
+                Self::Fail { code: RefusalCode::Invalid, why: safe(&message) }
+            }
             AskResult::Answered(Answer::Status(_)) => {
                 Self::Fail { code: RefusalCode::Invalid, why: "unexpected status response".into() }
             }
@@ -63,8 +65,8 @@ impl OperationOutcome {
 
     /// Returns the failure of a request that was never sent.
     #[must_use]
-    pub fn not_sent(why: &str) -> Self {
-        Self::Fail { code: RefusalCode::Unreachable, why: why.into() }
+    pub fn not_sent(reason: &str) -> Self {
+        Self::Fail { code: RefusalCode::Unreachable, why: reason.into() }
     }
 
     fn of_client(outcome: ClientOutcome, node: Option<NodeId>, commands: &dyn CommandSet) -> Self {
@@ -74,10 +76,10 @@ impl OperationOutcome {
                 Self::ok(reply, commands, Some(position.term), position.index, None)
             }
             ClientOutcome::Value { index, reply } => Self::ok(reply, commands, None, index, node),
-            ClientOutcome::Unknown { reason: why } => Self::Info { code, why: safe(&why.to_string()) },
+            ClientOutcome::Unknown { reason } => Self::Info { code, why: safe(&reason.to_string()) },
             ClientOutcome::SessionExpired => Self::Info { code, why: narrate::SESSION_EXPIRED.into() },
-            ClientOutcome::NotApplied { reason: why } | ClientOutcome::ReadFailed { reason: why } => {
-                Self::Fail { code, why: safe(&why.to_string()) }
+            ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason } => {
+                Self::Fail { code, why: safe(&reason.to_string()) }
             }
             ClientOutcome::NotLeader { .. } => Self::Fail { code, why: "the node is not the leader".into() },
             ClientOutcome::Busy { .. } => Self::Fail { code, why: "the node is busy".into() },
@@ -86,7 +88,7 @@ impl OperationOutcome {
 
     fn ok(reply: Bytes, commands: &dyn CommandSet, term: Option<Term>, index: Index, node: Option<NodeId>) -> Self {
         match commands.reply_value(&reply) {
-            ReplyValue::Refused(why) => Self::Fail { code: RefusalCode::Rejected, why: safe(&why) },
+            ReplyValue::Refused(reason) => Self::Fail { code: RefusalCode::Rejected, why: safe(&reason) },
             value => Self::Ok { swapped: commands.swapped(&reply), reply, value, term, index, node },
         }
     }
@@ -96,8 +98,8 @@ impl OperationOutcome {
     pub fn what(&self) -> HistoryEvent {
         match self {
             Self::Ok { reply, term, index, .. } => HistoryEvent::from_encoded_reply(reply, *term, Some(*index)),
-            Self::Fail { why, .. } => HistoryEvent::Fail { reason: why.clone() },
-            Self::Info { why, .. } => HistoryEvent::Info { reason: why.clone() },
+            Self::Fail { why: reason, .. } => HistoryEvent::Fail { reason: reason.clone() },
+            Self::Info { why: reason, .. } => HistoryEvent::Info { reason: reason.clone() },
         }
     }
 }

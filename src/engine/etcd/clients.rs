@@ -19,11 +19,11 @@ use crate::model::exchange::RequestError;
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition};
-use crate::session::member::{Asked, MEMBERS_BY_CTL, READ_ONLY, asked, unsupported};
+use crate::session::member::{READ_ONLY, ReplyFuture, USE_CTL_MEMBER, reply_with, unsupported};
 
 /// The request timeout. A partitioned etcd leader would hold a request for seven seconds, by which
 /// time there is a new leader.
-const REQUEST_WITHIN: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The values of `Compare.target`.
 const TARGET_VERSION: i32 = 0;
@@ -51,10 +51,10 @@ impl Api {
         let only = |key: &Bytes| KeyRange { key: self.key(key), ..KeyRange::default() };
         let (header, reply): (Option<ResponseHeader>, _) = match command {
             KvCommand::Set { key, value } => {
-                (self.call::<PutResponse>("KV/Put", &put(&key, value), REQUEST_WITHIN).await?.header, KvReply::Stored)
+                (self.call::<PutResponse>("KV/Put", &put(&key, value), REQUEST_TIMEOUT).await?.header, KvReply::Stored)
             }
             KvCommand::Delete { key } => {
-                let reply: DeleteResponse = self.call("KV/DeleteRange", &only(&key), REQUEST_WITHIN).await?;
+                let reply: DeleteResponse = self.call("KV/DeleteRange", &only(&key), REQUEST_TIMEOUT).await?;
                 (reply.header, KvReply::Deleted(reply.deleted > 0))
             }
             KvCommand::Cas { key, expected, new } => {
@@ -70,7 +70,7 @@ impl Api {
                     failure: vec![RequestOp { range: Some(only(&key)), put: None }],
                 };
                 let TxnResponse { header, succeeded, responses } =
-                    self.call("KV/Txn", &request, REQUEST_WITHIN).await?;
+                    self.call("KV/Txn", &request, REQUEST_TIMEOUT).await?;
                 let found = responses.into_iter().find_map(|response| response.range?.kvs.pop()).map(|pair| pair.value);
                 (header, KvReply::Swapped { swapped: succeeded, current: found })
             }
@@ -97,7 +97,7 @@ impl Api {
                 }
             }
         };
-        let RangeResponse { mut kvs, more } = self.call("KV/Range", &range, REQUEST_WITHIN).await?;
+        let RangeResponse { mut kvs, more } = self.call("KV/Range", &range, REQUEST_TIMEOUT).await?;
         let prefix = self.key(&[]).len();
         let reply = match query {
             KvQuery::Get { .. } => KvReply::Value(kvs.pop().map(|pair| pair.value)),
@@ -109,28 +109,28 @@ impl Api {
         Ok(ClientOutcome::Value { index: Index::ZERO, reply: reply.encode() })
     }
 
-    fn submit(&self, command: &[u8]) -> Box<dyn Asked> {
+    fn submit(&self, command: &[u8]) -> Box<dyn ReplyFuture> {
         let Ok(command) = KvCommand::decode(command) else { return unsupported(COMMANDS) };
         let written = self.clone().write(command);
-        asked(async { Ok(written.await?.into()) })
+        reply_with(async { Ok(written.await?.into()) })
     }
 
-    fn read(&self, query: &[u8], level: Level) -> Box<dyn Asked> {
+    fn read(&self, query: &[u8], level: Level) -> Box<dyn ReplyFuture> {
         let Ok(query) = KvQuery::decode(query) else { return unsupported(COMMANDS) };
         let read = self.clone().query(query, level);
-        asked(async { Ok(read.await?.into()) })
+        reply_with(async { Ok(read.await?.into()) })
     }
 }
 
 impl EngineApi for Api {
-    fn send(&self, request: ControlRequest) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest) -> Box<dyn ReplyFuture> {
         match request {
             ControlRequest::Submit { command } => self.submit(&command),
             ControlRequest::Read { query, level } => self.read(&query, level),
             ControlRequest::Transfer { to } => self.transfer(to),
             ControlRequest::InSession(_) => unsupported("etcd has no client sessions"),
             ControlRequest::Translate(_) => unsupported(COMMANDS),
-            ControlRequest::ChangeMembers { .. } => unsupported(MEMBERS_BY_CTL),
+            ControlRequest::ChangeMembers { .. } => unsupported(USE_CTL_MEMBER),
             _ => unsupported(READ_ONLY),
         }
     }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::folder::Folder;
-use super::own::{self, OwnNode, merged};
+use super::data_dir::DataDir;
+use super::hosted::{self, LocalNodeConfig, merge_rules};
 use super::{Spec, member};
 use crate::machine::CommandSet;
 use crate::model::{
@@ -27,7 +27,7 @@ use crate::server::host::service::{Caller, HostedNode, Network};
 use crate::session::clock::SessionClock;
 use crate::session::hub::Hub;
 use crate::session::launcher::{
-    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+    ClockControl, ClusterInfo, DiskControl, Launcher, MembershipControl, ProcessControl, ProcessStatus,
 };
 use crate::session::member::{Dial, NodeHandle};
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
@@ -74,10 +74,10 @@ const PACE_MAX: u32 = 10;
 const PACE_MIN: u32 = 1_000;
 
 /// The real-time interval between reports of dropped messages.
-const DROPS_EVERY: Duration = Duration::from_secs(1);
+const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long shutdown waits for the nodes to close their stores.
-const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The capacity of the queue of node events.
 const OBSERVED_MAX: usize = 8_192;
@@ -88,9 +88,9 @@ pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes: spec.nodes, max: NODES_MAX });
     }
-    let folder = Folder::open(&spec.disks, spec.nodes)?;
-    let mut tasks = Tasks::new(spec, folder, random_session());
-    let hub = own::hub_spec(&tasks.spec, tasks.session, tasks.commands);
+    let data_dir = DataDir::open(&spec.disks, spec.nodes)?;
+    let mut tasks = InProcessCluster::new(spec, data_dir, random_session());
+    let hub = hosted::hub_config(&tasks.spec, tasks.session, tasks.commands);
     for node in tasks.nodes() {
         tasks.start(node);
     }
@@ -98,12 +98,12 @@ pub fn start(spec: Spec) -> Result<(Session, Guard), ClusterError> {
 }
 
 /// The in-memory network and each node's link rules. A link is cut if either end cuts it.
-struct Places {
+struct SharedNetwork {
     mesh: Mesh,
     rules: Mutex<BTreeMap<NodeId, Rules>>,
 }
 
-impl Places {
+impl SharedNetwork {
     fn rules_of(&self, node: NodeId) -> Rules {
         let rules = lock(&self.rules);
         rules.get(&node).cloned().unwrap_or_else(|| self.mesh.rules())
@@ -111,29 +111,29 @@ impl Places {
 
     fn set_rules(&self, node: NodeId, new: Rules) {
         let mut rules = lock(&self.rules);
-        let clean = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
+        let base_rules = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
         rules.insert(node, new);
-        self.mesh.set_rules(merged(&rules, clean));
+        self.mesh.set_rules(merge_rules(&rules, base_rules));
     }
 }
 
-struct Place {
+struct NodeNetwork {
     node: NodeId,
     clock: ClusterClock,
-    places: Arc<Places>,
+    network: Arc<SharedNetwork>,
 }
 
-impl Network for Place {
+impl Network for NodeNetwork {
     fn rules(&self) -> Rules {
-        self.places.rules_of(self.node)
+        self.network.rules_of(self.node)
     }
 
     fn set_rules(&self, rules: Rules) {
-        self.places.set_rules(self.node, rules);
+        self.network.set_rules(self.node, rules);
     }
 
     fn traffic(&self) -> Traffic {
-        let totals = self.places.mesh.totals();
+        let totals = self.network.mesh.totals();
         let received = |peer: NodeId| {
             let here = totals.iter().find(|(from, to, _)| (*from, *to) == (peer, self.node));
             here.map_or(0, |(.., counts)| counts.delivered)
@@ -150,15 +150,15 @@ impl Network for Place {
             },
         };
         let peers = totals.iter().filter(|(from, ..)| *from == self.node).map(to_peer).collect();
-        Traffic { peers, malformed: self.places.mesh.damaged(self.node), ..Traffic::default() }
+        Traffic { peers, malformed: self.network.mesh.damaged(self.node), ..Traffic::default() }
     }
 
     fn link_measurements(&self) -> Vec<LinkMeasurements> {
-        own::on_clock(&self.clock, self.places.mesh.link_measurements(self.node))
+        hosted::to_node_time(&self.clock, self.network.mesh.link_measurements(self.node))
     }
 
     fn sent(&self) -> Vec<SentMessage> {
-        self.places.mesh.sent(self.node)
+        self.network.mesh.sent(self.node)
     }
 
     fn problems(&self) -> Vec<Problem> {
@@ -171,7 +171,7 @@ impl Network for Place {
 }
 
 /// The state of an in-process node that persists across its restarts.
-struct Task {
+struct NodeTask {
     service: Arc<HostedNode>,
     handle: Arc<dyn NodeHandle>,
     memory: MemoryDisk,
@@ -180,78 +180,79 @@ struct Task {
     /// The number of times that the node has been started in this session.
     starts: u64,
     /// Whether the node has been asked to stop, but has not closed its store yet.
-    ending: bool,
+    is_stopping: bool,
     /// Whether to restart the node once it has closed its store.
-    again: bool,
+    restart_pending: bool,
 }
 
 /// The ID, start count and exit reason of a node that has stopped.
-type End = (NodeId, u64, Ended);
+type NodeExit = (NodeId, u64, Ended);
 
 /// A map that is shared with background tasks, and that grows when nodes are added.
 type Shared<K, V> = Arc<Mutex<BTreeMap<K, V>>>;
 
-struct Tasks {
+struct InProcessCluster {
     spec: Spec,
     session: u128,
     /// The link rules without any faults.
-    clean: Rules,
+    base_rules: Rules,
     handles: Shared<String, Arc<dyn NodeHandle>>,
     services: Shared<NodeId, Arc<HostedNode>>,
-    folder: Option<Folder>,
+    data_dir: Option<DataDir>,
     cluster_id: u128,
     clock: ClusterClock,
     started: Instant,
-    places: Arc<Places>,
+    network: Arc<SharedNetwork>,
     commands: &'static dyn CommandSet,
-    nodes: BTreeMap<NodeId, Task>,
+    nodes: BTreeMap<NodeId, NodeTask>,
     observer: mpsc::Sender<Observed>,
-    ends: mpsc::UnboundedSender<End>,
-    ended: mpsc::UnboundedReceiver<End>,
-    worst: Option<HaltReason>,
+    exit_sender: mpsc::UnboundedSender<NodeExit>,
+    ended: mpsc::UnboundedReceiver<NodeExit>,
+    worst_halt: Option<HaltReason>,
 }
 
-impl Tasks {
-    fn new(spec: Spec, folder: Option<Folder>, session: u128) -> Self {
-        let cluster_id = folder.as_ref().map_or_else(|| u128::from(spec.seed) << 1 | 1, |folder| folder.cluster_id);
+impl InProcessCluster {
+    fn new(spec: Spec, data_dir: Option<DataDir>, session: u128) -> Self {
+        let cluster_id =
+            data_dir.as_ref().map_or_else(|| u128::from(spec.seed) << 1 | 1, |data_dir| data_dir.cluster_id);
         let clock = ClusterClock::new(spec.pace.cluster, spec.pace.real);
         let members = Configuration::first(spec.nodes).members();
-        let clean = Rules::new(members.iter().copied(), spec.link_delay_us);
-        let mesh = Mesh::new(clock.clone(), spec.seed, clean.clone(), QUEUE_CAPACITY);
-        let places = Arc::new(Places { mesh, rules: Mutex::default() });
-        let (ends, ended) = mpsc::unbounded_channel();
+        let base_rules = Rules::new(members.iter().copied(), spec.link_delay_us);
+        let mesh = Mesh::new(clock.clone(), spec.seed, base_rules.clone(), QUEUE_CAPACITY);
+        let network = Arc::new(SharedNetwork { mesh, rules: Mutex::default() });
+        let (exit_sender, ended) = mpsc::unbounded_channel();
         let (observer, observed) = mpsc::channel(OBSERVED_MAX);
         let commands = (spec.machine)().commands();
         let services = Arc::default();
-        tokio::spawn(tell(observed, Arc::clone(&services), Arc::clone(&places)));
-        let later = folder.as_ref().map(|folder| folder.added(spec.nodes)).unwrap_or_default();
+        tokio::spawn(forward_events(observed, Arc::clone(&services), Arc::clone(&network)));
+        let later = data_dir.as_ref().map(|data_dir| data_dir.added(spec.nodes)).unwrap_or_default();
         let mut tasks = Self {
             spec,
             session,
-            clean,
+            base_rules,
             handles: Arc::default(),
             services,
-            folder,
+            data_dir,
             cluster_id,
             clock,
             started: Instant::now(),
-            places,
+            network,
             commands,
             nodes: BTreeMap::new(),
             observer,
-            ends,
+            exit_sender,
             ended,
-            worst: None,
+            worst_halt: None,
         };
         for id in members.into_iter().chain(later) {
-            tasks.make(id);
+            tasks.create_node(id);
         }
         tasks
     }
 
     /// Registers a node without starting it.
-    fn make(&mut self, id: NodeId) {
-        let task = Task::new(id, self);
+    fn create_node(&mut self, id: NodeId) {
+        let task = NodeTask::new(id, self);
         lock(&self.handles).insert(id.to_string(), Arc::clone(&task.handle));
         lock(&self.services).insert(id, Arc::clone(&task.service));
         self.nodes.insert(id, task);
@@ -261,7 +262,7 @@ impl Tasks {
         let open = self.store(id);
         let has_met_peers = self.nodes.len() > 1;
         let Some(task) = self.nodes.get_mut(&id) else { return };
-        let mesh = self.places.mesh.clone();
+        let mesh = self.network.mesh.clone();
         let service = Arc::clone(&task.service);
         let is_followed = service.events.commands_wanted();
         let is_wanted = self.spec.wants_commands.clone();
@@ -289,14 +290,14 @@ impl Tasks {
             versions: Box::new(BTreeMap::new),
         });
         task.starts += 1;
-        task.ending = false;
-        task.again = false;
+        task.is_stopping = false;
+        task.restart_pending = false;
         service.set_run_state(RunState::Starting);
         let ended = std::mem::replace(&mut handle.ended, tokio::spawn(async { Ended::Stopped }));
         let requests = handle.requests.clone();
         let transfers = handle.transfers.clone();
         let mut report = handle.report.clone();
-        let ends = self.ends.clone();
+        let exit_sender = self.exit_sender.clone();
         let start = task.starts;
         tokio::spawn(async move {
             if report.wait_for(Option::is_some).await.is_ok() {
@@ -307,22 +308,22 @@ impl Tasks {
                 message: format!("the node's task failed: {panic}"),
                 reason: HaltReason::Violation,
             });
-            let _ = ends.send((id, start, ended));
+            let _ = exit_sender.send((id, start, ended));
         });
         task.incarnation = Some(handle);
     }
 
     fn store(&self, id: NodeId) -> OpenStore {
-        let identity = Identity { cluster: self.cluster_id, node: id, configuration: first_members(id, &self.spec) };
+        let identity = Identity { cluster: self.cluster_id, node: id, configuration: initial_members(id, &self.spec) };
         let Some(task) = self.nodes.get(&id) else {
             return Box::new(|_| Err(crate::storage::StorageError::Injected("no such node".into())));
         };
         let faults = task.service.spec.disk.clone();
         let disk = task.memory.clone();
-        match &self.folder {
-            Some(folder) => {
-                let open = folder.store(identity);
-                let dir = node_dir(&folder.path, id);
+        match &self.data_dir {
+            Some(data_dir) => {
+                let open = data_dir.store(identity);
+                let dir = node_dir(&data_dir.path, id);
                 let events = task.service.events.clone();
                 Box::new(move |sleep| {
                     let store = open()?;
@@ -339,38 +340,38 @@ impl Tasks {
         }
     }
 
-    fn stop(&mut self, id: NodeId, how: Stop) {
-        self.places.mesh.detach(id);
+    fn stop(&mut self, id: NodeId, mode: Stop) {
+        self.network.mesh.detach(id);
         let at_us = self.started.elapsed().as_micros() as u64;
         let Some(task) = self.nodes.get_mut(&id) else { return };
         let Some(mut incarnation) = task.incarnation.take() else { return };
-        incarnation.stop(how);
-        task.ending = true;
+        incarnation.stop(mode);
+        task.is_stopping = true;
         task.service.set_run_state(RunState::Crashed { at_us });
-        match how {
+        match mode {
             Stop::Crash => task.service.journal_run_state(RunState::Crashed { at_us }),
             Stop::Shutdown => task.service.journal_shutdown(),
         }
         // In a crash, an in-memory disk loses its unsynced writes, as a real disk can.
-        if how == Stop::Crash {
+        if mode == Stop::Crash {
             task.memory.crash(|_| Survival::Lost);
         }
     }
 
-    fn on_end(&mut self, (id, start, end): End) {
+    fn on_exit(&mut self, (id, start, end): NodeExit) {
         let Some(task) = self.nodes.get_mut(&id).filter(|task| task.starts == start) else { return };
         task.incarnation = None;
-        task.ending = false;
-        if let Ended::Halted { message: why, reason: trouble } = end {
-            tracing::error!(node = %id, %why, "the node halted");
-            task.service.set_run_state(RunState::Halted { why: why.clone() });
-            task.service.journal_run_state(RunState::Halted { why });
-            self.places.mesh.detach(id);
-            if self.worst != Some(HaltReason::Violation) && !trouble.is_intentional() {
-                self.worst = Some(trouble);
+        task.is_stopping = false;
+        if let Ended::Halted { message, reason: halt_reason } = end {
+            tracing::error!(node = %id, why = %message, "the node halted");
+            task.service.set_run_state(RunState::Halted { why: message.clone() });
+            task.service.journal_run_state(RunState::Halted { why: message });
+            self.network.mesh.detach(id);
+            if self.worst_halt != Some(HaltReason::Violation) && !halt_reason.is_intentional() {
+                self.worst_halt = Some(halt_reason);
             }
         }
-        if self.nodes.get(&id).is_some_and(|task| task.again) {
+        if self.nodes.get(&id).is_some_and(|task| task.restart_pending) {
             self.start(id);
         }
     }
@@ -397,22 +398,22 @@ pub(super) fn check_pace(Pace { cluster, real }: Pace) -> Result<(), String> {
 }
 
 /// Returns a node's initial configuration. A node that is added later starts with no known members.
-fn first_members(id: NodeId, spec: &Spec) -> Configuration {
+fn initial_members(id: NodeId, spec: &Spec) -> Configuration {
     if id.0 <= spec.nodes { Configuration::first(spec.nodes) } else { Configuration::unknown() }
 }
 
 pub(super) fn options(id: NodeId, spec: &Spec) -> Options {
     let snapshot_entries = spec.snapshot_entries;
     let keep_entries = spec.keep_entries;
-    let configuration = first_members(id, spec);
+    let configuration = initial_members(id, spec);
     spec.timing.applied_to(Options { snapshot_entries, keep_entries, ..Options::new(id, configuration) })
 }
 
-impl Task {
-    fn new(id: NodeId, tasks: &Tasks) -> Self {
+impl NodeTask {
+    fn new(id: NodeId, tasks: &InProcessCluster) -> Self {
         let clock = tasks.clock.for_node();
-        let place = Place { node: id, clock: clock.clone(), places: Arc::clone(&tasks.places) };
-        let node = OwnNode {
+        let interface = NodeNetwork { node: id, clock: clock.clone(), network: Arc::clone(&tasks.network) };
+        let node = LocalNodeConfig {
             id,
             cluster: tasks.cluster_id,
             name: NAME,
@@ -421,26 +422,30 @@ impl Task {
             timing: tasks.spec.timing,
             clock,
             commands: tasks.commands,
-            clean: &tasks.clean,
-            folder: tasks.folder.as_ref().map(|folder| folder.path.clone()),
+            base_rules: &tasks.base_rules,
+            data_dir: tasks.data_dir.as_ref().map(|data_dir| data_dir.path.clone()),
         };
-        let (service, direct) = node.make(Arc::new(place));
+        let (service, direct) = node.create_node(Arc::new(interface));
         Self {
             service,
             handle: member::handle(direct),
             memory: MemoryDisk::new(),
             incarnation: None,
             starts: 0,
-            ending: false,
-            again: false,
+            is_stopping: false,
+            restart_pending: false,
         }
     }
 }
 
 /// Forwards node events and reports of dropped messages until the cluster shuts down.
-async fn tell(mut observed: mpsc::Receiver<Observed>, services: Shared<NodeId, Arc<HostedNode>>, places: Arc<Places>) {
+async fn forward_events(
+    mut observed: mpsc::Receiver<Observed>,
+    services: Shared<NodeId, Arc<HostedNode>>,
+    network: Arc<SharedNetwork>,
+) {
     let service = |node: &NodeId| lock(&services).get(node).cloned();
-    let mut drops = tokio::time::interval(DROPS_EVERY);
+    let mut drops = tokio::time::interval(DROP_REPORT_INTERVAL);
     drops.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     let mut batch = Vec::new();
     loop {
@@ -458,7 +463,7 @@ async fn tell(mut observed: mpsc::Receiver<Observed>, services: Shared<NodeId, A
                     }
                 }
             }
-            _ = drops.tick() => for (from, to, kind, count) in places.mesh.take_drops() {
+            _ = drops.tick() => for (from, to, kind, count) in network.mesh.take_drops() {
                 if let Some(service) = service(&from) {
                     service.emit(ClusterEventKind::Dropped { from, to, kind, count });
                 }
@@ -467,15 +472,15 @@ async fn tell(mut observed: mpsc::Receiver<Observed>, services: Shared<NodeId, A
     }
 }
 
-impl Launcher for Tasks {
+impl Launcher for InProcessCluster {
     fn capabilities(&self) -> Capabilities {
         CAPABILITIES
     }
 
-    fn origin(&self) -> Origin {
-        let data_dir = self.folder.as_ref().map_or_else(|| "memory".to_owned(), Folder::shown);
+    fn info(&self) -> ClusterInfo {
+        let data_dir = self.data_dir.as_ref().map_or_else(|| "memory".to_owned(), DataDir::shown);
         let (cluster, real) = self.clock.pace();
-        Origin {
+        ClusterInfo {
             name: NAME.into(),
             hosting: Hosting::InProcess,
             seed: self.spec.seed,
@@ -502,14 +507,14 @@ impl Launcher for Tasks {
             for node in self.nodes() {
                 self.stop(node, Stop::Shutdown);
             }
-            let deadline = Instant::now() + CLOSE_WITHIN;
+            let deadline = Instant::now() + CLOSE_TIMEOUT;
             while self.nodes().into_iter().any(|node| self.is_alive(node)) {
                 match tokio::time::timeout_at(deadline, self.ended.recv()).await {
                     Ok(Some(end)) => {
                         if let Some(task) = self.nodes.get_mut(&end.0) {
-                            task.again = false;
+                            task.restart_pending = false;
                         }
-                        self.on_end(end);
+                        self.on_exit(end);
                     }
                     Ok(None) | Err(_) => break,
                 }
@@ -519,8 +524,8 @@ impl Launcher for Tasks {
             // Do not let a hung disk block the shutdown.
             let _ = tokio::time::timeout_at(deadline, close).await;
             // Release the data directory last, because dropping it deletes a temporary one.
-            drop(self.folder.take());
-            crate::session::launcher::ALL_ENDED.to_owned()
+            drop(self.data_dir.take());
+            crate::session::launcher::SHUTDOWN_MESSAGE.to_owned()
         })
     }
 
@@ -545,28 +550,28 @@ impl Launcher for Tasks {
     }
 }
 
-impl ProcessStatus for Tasks {
+impl ProcessStatus for InProcessCluster {
     fn nodes(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
     }
 
     fn is_alive(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(|task| task.incarnation.is_some() || task.ending)
+        self.nodes.get(&node).is_some_and(|task| task.incarnation.is_some() || task.is_stopping)
     }
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         self.nodes.get(&view.id).map(|task| task.service.run_state())
     }
 
-    fn worst(&self) -> Option<HaltReason> {
-        self.worst
+    fn worst_halt(&self) -> Option<HaltReason> {
+        self.worst_halt
     }
 }
 
-impl ProcessControl for Tasks {
+impl ProcessControl for InProcessCluster {
     fn poll(&mut self) -> Vec<(NodeId, String)> {
         while let Ok(end) = self.ended.try_recv() {
-            self.on_end(end);
+            self.on_exit(end);
         }
         Vec::new()
     }
@@ -577,8 +582,8 @@ impl ProcessControl for Tasks {
 
     fn restart(&mut self, node: NodeId, _: Option<Epoch>) {
         let Some(task) = self.nodes.get_mut(&node) else { return };
-        if task.ending {
-            task.again = true;
+        if task.is_stopping {
+            task.restart_pending = true;
             task.service.set_run_state(RunState::Starting);
         } else if task.incarnation.is_none() {
             self.start(node);
@@ -589,7 +594,7 @@ impl ProcessControl for Tasks {
     fn pause(&mut self, _: NodeId, _: bool) {}
 }
 
-impl ClockControl for Tasks {
+impl ClockControl for InProcessCluster {
     fn set_stopped(&mut self, stopped: bool) {
         if stopped {
             self.clock.stop();
@@ -610,11 +615,11 @@ impl ClockControl for Tasks {
     }
 }
 
-impl DiskControl for Tasks {
+impl DiskControl for InProcessCluster {
     fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
         let Some(task) = self.nodes.get(&node) else { return Err(format!("there is no {node}")) };
-        match (&self.folder, file) {
-            (Some(folder), file) => folder.flip_byte(node, file),
+        match (&self.data_dir, file) {
+            (Some(data_dir), file) => data_dir.flip_byte(node, file),
             (None, StoredFile::Log) => task.memory.flip_log_byte(),
             (None, StoredFile::Snapshot) => task.memory.flip_snapshot_byte(),
         }
@@ -624,13 +629,13 @@ impl DiskControl for Tasks {
     fn expect_halt(&mut self, _: &[NodeId]) {}
 }
 
-impl MembershipControl for Tasks {
+impl MembershipControl for InProcessCluster {
     fn add(&mut self, node: NodeId) -> Result<String, String> {
         if !self.nodes.contains_key(&node) {
             if self.nodes.len() as u64 >= NODES_MAX {
                 return Err(format!("this process can run at most {NODES_MAX} nodes: remove one first"));
             }
-            self.make(node);
+            self.create_node(node);
             self.start(node);
         }
         Ok(String::new())

@@ -14,17 +14,17 @@ use crate::server::control::port::LocalConsole;
 use crate::server::control::protocol::{ControlReply, ControlRequest, NodeState, Welcome};
 use crate::server::control::validate;
 use crate::session::member::{
-    Answered, Asked, Dial, MemberCapabilities, MemberIdentity, MemberState, NodeHandle, Sighting,
+    Dial, MemberCapabilities, MemberIdentity, MemberSnapshot, MemberState, NodeHandle, ReplyFuture, ReplyResult,
 };
 use crate::transport::cluster_id;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
 /// The maximum number of events that are read from a connection at a time.
-const EVENTS_AT_ONCE: usize = 1_024;
+const EVENT_BATCH_SIZE: usize = 1_024;
 
-impl Asked for PendingReply {
-    fn give_up(&mut self) -> Option<Answered> {
+impl ReplyFuture for PendingReply {
+    fn give_up(&mut self) -> Option<ReplyResult> {
         Some(Self::give_up(self))
     }
 
@@ -42,14 +42,14 @@ pub trait ControlPort: Send + Sync + 'static {
 
     /// Sends a request once. The node refuses it if the precondition `if_unchanged` no longer
     /// holds.
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked>;
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture>;
 
     /// Returns the node's events since the previous call.
     fn take_events(&self) -> Vec<NodeEvent>;
 
     fn follow(&self, detail: FollowDetail);
 
-    fn news(&self) -> Option<BoxFuture<'static, ()>> {
+    fn changed(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
@@ -60,12 +60,12 @@ pub trait ControlPort: Send + Sync + 'static {
 /// often than it changes.
 type Converted<From, To> = Mutex<Option<(Arc<From>, Arc<To>)>>;
 
-fn convert<From, To>(last: &Converted<From, To>, value: Arc<From>, how: fn(&From) -> To) -> Arc<To> {
+fn convert<From, To>(last: &Converted<From, To>, value: Arc<From>, conversion: fn(&From) -> To) -> Arc<To> {
     let mut last = lock(last);
     match &*last {
         Some((from, to)) if Arc::ptr_eq(from, &value) => Arc::clone(to),
         Some(_) | None => {
-            let to = Arc::new(how(&value));
+            let to = Arc::new(conversion(&value));
             Arc::clone(&last.insert((value, to)).1)
         }
     }
@@ -97,8 +97,8 @@ fn identity(welcome: &Welcome) -> MemberIdentity {
 }
 
 fn member_state(state: &NodeState) -> MemberState {
-    let alarms = state.alarms.iter().enumerate().map(|(place, alarm)| {
-        let (mut kind, about) = state.alarm_kind(place);
+    let alarms = state.alarms.iter().enumerate().map(|(index, alarm)| {
+        let (mut kind, about) = state.alarm_kind(index);
         if let AlarmKind::Halted { why: text } | AlarmKind::Violation { evidence: text } = &mut kind {
             validate::sanitize_message(text);
         }
@@ -133,13 +133,13 @@ fn member_state(state: &NodeState) -> MemberState {
 }
 
 impl NodeHandle for Native {
-    fn sighting(&self) -> Sighting {
+    fn snapshot(&self) -> MemberSnapshot {
         let snapshot = self.port.snapshot();
-        Sighting {
+        MemberSnapshot {
             connection: snapshot.connection,
             identity: snapshot.welcome.map(|welcome| convert(&self.identity, welcome, identity)),
             state: snapshot.node_state.map(|state| convert(&self.state, state, member_state)),
-            heard_at: snapshot.last_seen_at,
+            last_seen_at: snapshot.last_seen_at,
             current_at: snapshot.current_at,
             is_remote: snapshot.is_remote,
             round_trip_us: snapshot.round_trip.map(|time| time.as_micros() as u64),
@@ -159,8 +159,8 @@ impl NodeHandle for Native {
         self.port.follow(detail);
     }
 
-    fn news(&self) -> Option<BoxFuture<'static, ()>> {
-        self.port.news()
+    fn changed(&self) -> Option<BoxFuture<'static, ()>> {
+        self.port.changed()
     }
 
     fn refresh(&self) {
@@ -171,13 +171,13 @@ impl NodeHandle for Native {
         MemberCapabilities::ALL
     }
 
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         self.port.send(request, if_unchanged)
     }
 }
 
 /// A control connection to a node in another process.
-struct Wire {
+struct RemotePort {
     client: NodeClient,
     connection: Mutex<Connection>,
 }
@@ -185,40 +185,40 @@ struct Wire {
 /// Returns a function that connects to control ports with the settings in `spec`, ignoring its
 /// address.
 #[must_use]
-pub fn wire(spec: ConnectionSpec) -> Dial {
+pub fn dialer(spec: ConnectionSpec) -> Dial {
     Arc::new(move |address| {
         let connection = Connection::open(ConnectionSpec { address: address.to_owned(), ..spec.clone() });
-        handle(Wire { client: connection.client(), connection: Mutex::new(connection) })
+        handle(RemotePort { client: connection.client(), connection: Mutex::new(connection) })
     })
 }
 
-impl ControlPort for Wire {
+impl ControlPort for RemotePort {
     fn snapshot(&self) -> NodeSnapshot {
         self.client.snapshot().borrow().clone()
     }
 
     fn leads(&self) -> Option<Term> {
-        let heard = self.client.snapshot().borrow();
-        let status = heard.node_state.as_ref()?.status()?;
-        let leads = heard.connection == ConnectionState::Live && status.role == Role::Leader;
+        let snapshot = self.client.snapshot().borrow();
+        let status = snapshot.node_state.as_ref()?.status()?;
+        let leads = snapshot.connection == ConnectionState::Live && status.role == Role::Leader;
         leads.then_some(status.hard_state.current_term)
     }
 
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         Box::new(self.client.send(request, if_unchanged))
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
         let mut connection = lock(&self.connection);
         let next = || connection.events().try_recv().ok();
-        std::iter::from_fn(next).take(EVENTS_AT_ONCE).collect()
+        std::iter::from_fn(next).take(EVENT_BATCH_SIZE).collect()
     }
 
     fn follow(&self, detail: FollowDetail) {
         lock(&self.connection).follow(detail);
     }
 
-    fn news(&self) -> Option<BoxFuture<'static, ()>> {
+    fn changed(&self) -> Option<BoxFuture<'static, ()>> {
         Some(Box::pin(lock(&self.connection).changed()))
     }
 
@@ -255,15 +255,15 @@ impl Direct {
 struct DirectReply<F>(F);
 
 impl<F: Future<Output = ControlReply> + Unpin> Future for DirectReply<F> {
-    type Output = Answered;
+    type Output = ReplyResult;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answered> {
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<ReplyResult> {
         Pin::new(&mut self.0).poll(context).map(Ok)
     }
 }
 
-impl<F: Future<Output = ControlReply> + Send + Unpin> Asked for DirectReply<F> {
-    fn give_up(&mut self) -> Option<Answered> {
+impl<F: Future<Output = ControlReply> + Send + Unpin> ReplyFuture for DirectReply<F> {
+    fn give_up(&mut self) -> Option<ReplyResult> {
         None
     }
 }
@@ -302,7 +302,7 @@ impl ControlPort for Direct {
         self.console.leader_term()
     }
 
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         Box::new(DirectReply(self.console.request(request, if_unchanged)))
     }
 

@@ -3,10 +3,10 @@
 //! The console can start these nodes as tasks in this process, as child processes, or as simulated
 //! hosts. It can also attach to nodes that are already running.
 
-pub mod folder;
+pub mod data_dir;
+mod hosted;
 pub mod in_process;
 pub mod member;
-mod own;
 mod ports;
 pub mod processes;
 #[cfg(feature = "console")]

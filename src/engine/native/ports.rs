@@ -6,11 +6,11 @@
 use std::io;
 use std::net::TcpListener;
 
-use super::folder::Ports;
+use super::data_dir::Ports;
 use crate::raft::NodeId;
 use crate::session::ClusterError;
 
-fn none_left(source: io::Error) -> ClusterError {
+fn allocation_error(source: io::Error) -> ClusterError {
     ClusterError::Io { doing: "taking ports of", path: "127.0.0.1".into(), source }
 }
 
@@ -34,8 +34,8 @@ impl Ports {
     }
 
     /// Allocates new ports for the initial nodes.
-    pub(super) fn change_first(&mut self, nodes: u64) -> Result<(), ClusterError> {
-        let new = Self::free(nodes).map_err(none_left)?;
+    pub(super) fn reallocate_initial(&mut self, nodes: u64) -> Result<(), ClusterError> {
+        let new = Self::free(nodes).map_err(allocation_error)?;
         for (ports, new) in [(&mut self.peer, new.peer), (&mut self.control, new.control)] {
             let first = ports.len().min(new.len());
             ports.splice(..first, new);
@@ -44,8 +44,8 @@ impl Ports {
     }
 
     /// Allocates any missing ports for the nodes with IDs up to `node`.
-    pub(super) fn make_room(&mut self, node: NodeId) -> Result<(), ClusterError> {
-        let more = Self::free(node.0.saturating_sub(self.peer.len() as u64)).map_err(none_left)?;
+    pub(super) fn allocate_up_to(&mut self, node: NodeId) -> Result<(), ClusterError> {
+        let more = Self::free(node.0.saturating_sub(self.peer.len() as u64)).map_err(allocation_error)?;
         self.peer.extend(more.peer);
         self.control.extend(more.control);
         Ok(())

@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Spec;
-use super::folder::{Folder, Ports};
+use super::data_dir::{DataDir, Ports};
 use crate::engine::attach::AttachSpec;
 use crate::engine::supervisor::Supervisor;
 use crate::machine;
@@ -26,9 +26,9 @@ use crate::server::control::tokens::Token;
 use crate::server::control::validate;
 use crate::server::host;
 use crate::session::clock::SessionClock;
-use crate::session::hub::{Hub, HubSpec};
+use crate::session::hub::{Hub, HubConfig};
 use crate::session::launcher::{
-    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+    ClockControl, ClusterInfo, DiskControl, Launcher, MembershipControl, ProcessControl, ProcessStatus,
 };
 use crate::session::member::Dial;
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
@@ -66,14 +66,14 @@ const CLUSTER: &str = "demo";
 const PORT_TRIES: usize = 5;
 
 /// How long to wait for the processes to become ready before starting the session anyway.
-const READY_WITHIN: Duration = Duration::from_secs(10);
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the processes have to exit gracefully before they are killed.
-const END_WITHIN: Duration = Duration::from_secs(5);
-const KILL_WITHIN: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of bytes that are read from the end of a child's standard error.
-const STDERR_READ: u64 = 4 << 10;
+const STDERR_TAIL_BYTES: u64 = 4 << 10;
 
 /// The configuration of a cluster of child processes.
 #[derive(Clone)]
@@ -118,10 +118,10 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Cl
     if nodes == 0 || nodes > NODES_MAX {
         return Err(ClusterError::Nodes { nodes, max: NODES_MAX });
     }
-    let folder = Folder::open(&spec.cluster.disks, nodes)?;
-    let folder = folder.ok_or(ClusterError::MemoryProcesses)?;
+    let data_dir = DataDir::open(&spec.cluster.disks, nodes)?;
+    let data_dir = data_dir.ok_or(ClusterError::MemoryProcesses)?;
     let token = Token::random();
-    let token_file = folder.path.join("console.token");
+    let token_file = data_dir.path.join("console.token");
     write_private(&token_file, &format!("{} console {}\n", Access::Chaos, token.to_hex()))?;
 
     let attach_spec = AttachSpec {
@@ -133,8 +133,8 @@ pub async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Cl
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     };
     let (dial, hub) = attach_spec.split();
-    let hub = HubSpec { outlives_session: spec.keep, ..hub };
-    let mut cluster = ProcessCluster::new(spec, folder, token_file.clone(), dial);
+    let hub = HubConfig { outlives_session: spec.keep, ..hub };
+    let mut cluster = ProcessCluster::new(spec, data_dir, token_file.clone(), dial);
     cluster.start_all().await?;
     let attach = AttachHint { addresses: cluster.control_addresses(), token_file };
     let (session, guard) = Hub::new(hub, Box::new(cluster)).serve();
@@ -169,21 +169,21 @@ struct Process {
     /// The time at which the console killed the process.
     killed_at_us: Option<u64>,
     /// Whether to restart the node once its process has been reaped.
-    again: bool,
+    restart_pending: bool,
     /// The node's epoch before its last restart. Reports with this epoch are stale.
-    epoch_before: Option<Epoch>,
-    halts_on_purpose: bool,
+    previous_epoch: Option<Epoch>,
+    is_halt_expected: bool,
     ended: Option<RunState>,
     exit_code: Option<i32>,
     starts: u32,
     /// Whether the node has been removed from the cluster.
-    forgotten: bool,
+    is_removed: bool,
 }
 
 /// Starts and tracks the node processes of a cluster.
 struct ProcessCluster {
     spec: ProcessSpec,
-    folder: Folder,
+    data_dir: DataDir,
     token_file: PathBuf,
     ports: Ports,
     processes: BTreeMap<NodeId, Process>,
@@ -191,19 +191,19 @@ struct ProcessCluster {
     dial: Dial,
     clock: ClusterClock,
     started: Instant,
-    worst: Option<HaltReason>,
+    worst_halt: Option<HaltReason>,
 }
 
 impl ProcessCluster {
-    fn new(spec: ProcessSpec, folder: Folder, token_file: PathBuf, dial: Dial) -> Self {
+    fn new(spec: ProcessSpec, data_dir: DataDir, token_file: PathBuf, dial: Dial) -> Self {
         let pace = spec.cluster.pace;
         let nodes = spec.cluster.nodes;
-        let members = Configuration::first(nodes).members().into_iter().chain(folder.added(nodes));
-        let left = members.filter(|node| !host::was_removed(&node_dir(&folder.path, *node)));
+        let members = Configuration::first(nodes).members().into_iter().chain(data_dir.added(nodes));
+        let left = members.filter(|node| !host::was_removed(&node_dir(&data_dir.path, *node)));
         let processes = left.map(|node| (node, Process::default())).collect();
         Self {
             spec,
-            folder,
+            data_dir,
             token_file,
             ports: Ports::default(),
             processes,
@@ -211,7 +211,7 @@ impl ProcessCluster {
             dial,
             clock: ClusterClock::new(pace.cluster, pace.real),
             started: Instant::now(),
-            worst: None,
+            worst_halt: None,
         }
     }
 
@@ -219,39 +219,39 @@ impl ProcessCluster {
     /// if one is in use.
     async fn start_all(&mut self) -> Result<(), ClusterError> {
         let nodes = self.spec.cluster.nodes;
-        self.ports = self.folder.ports()?.unwrap_or_default();
+        self.ports = self.data_dir.ports()?.unwrap_or_default();
         let bootstrapped = self.ports.bootstrapped;
         if (self.ports.control.len() as u64) < nodes || !self.ports.are_free() {
-            self.ports.change_first(nodes)?;
+            self.ports.reallocate_initial(nodes)?;
         }
         if let Some(last) = self.ids().last() {
-            self.ports.make_room(*last)?;
+            self.ports.allocate_up_to(*last)?;
         }
         for attempt in 1.. {
             self.ports.bootstrapped = bootstrapped;
-            self.folder.keep_ports(&self.ports)?;
+            self.data_dir.save_ports(&self.ports)?;
             for node in self.ids() {
                 self.spawn(node)?;
             }
             let taken = self.ready().await;
             if taken && attempt < PORT_TRIES {
                 self.kill_all().await;
-                self.ports.change_first(nodes)?;
+                self.ports.reallocate_initial(nodes)?;
                 continue;
             }
             break;
         }
         if self.processes.keys().all(|node| self.is_alive(*node)) {
             self.ports.bootstrapped = true;
-            self.folder.keep_ports(&self.ports)?;
+            self.data_dir.save_ports(&self.ports)?;
         }
         Ok(())
     }
 
     /// Starts a new node that joins the cluster, and returns its peer address.
     fn spawn_joining(&mut self, node: NodeId) -> Result<String, ClusterError> {
-        self.ports.make_room(node)?;
-        self.folder.keep_ports(&self.ports)?;
+        self.ports.allocate_up_to(node)?;
+        self.data_dir.save_ports(&self.ports)?;
         self.processes.entry(node).or_default();
         if !self.is_alive(node) {
             self.spawn(node)?;
@@ -263,7 +263,7 @@ impl ProcessCluster {
     /// port was in use.
     async fn ready(&mut self) -> bool {
         let started = Instant::now();
-        while started.elapsed() < READY_WITHIN {
+        while started.elapsed() < READY_TIMEOUT {
             for (node, _) in self.poll() {
                 if self.processes.get(&node).is_some_and(|process| process.exit_code == Some(ADDRESS_IN_USE)) {
                     return true;
@@ -282,11 +282,11 @@ impl ProcessCluster {
         for node in self.ids() {
             self.supervisor.kill(node);
         }
-        self.wait_for_ends(KILL_WITHIN).await;
+        self.wait_for_exits(KILL_TIMEOUT).await;
         for process in self.processes.values_mut() {
             *process = Process::default();
         }
-        self.worst = None;
+        self.worst_halt = None;
     }
 
     fn control_addresses(&self) -> Vec<String> {
@@ -294,39 +294,39 @@ impl ProcessCluster {
     }
 
     fn ready_file(&self, node: NodeId) -> PathBuf {
-        self.folder.path.join(format!("{node}.ready"))
+        self.data_dir.path.join(format!("{node}.ready"))
     }
 
     fn stderr_file(&self, node: NodeId) -> PathBuf {
-        self.folder.path.join(format!("{node}.stderr"))
+        self.data_dir.path.join(format!("{node}.stderr"))
     }
 
     fn command(&self, node: NodeId) -> Command {
         let Spec { pace, link_delay_us, timing, seed, snapshot_entries, .. } = &self.spec.cluster;
         let first = Configuration::first(self.spec.cluster.nodes);
         let is_first = first.is_member(node);
-        let place = |first: &NodeId| {
+        let peer = |first: &NodeId| {
             let address = self.ports.peer_address(*first);
             if is_first { format!("{first}={address}") } else { address }
         };
-        let places: Vec<_> = first.voters().iter().map(place).collect();
+        let peers: Vec<_> = first.voters().iter().map(peer).collect();
         let mut command = without_node_settings(Command::new(&self.spec.program));
         command
             .arg("node")
             .args(["--id", &node.0.to_string()])
             .args(["--cluster", CLUSTER])
-            .args([if is_first { "--peers" } else { "--join" }, &places.join(",")])
+            .args([if is_first { "--peers" } else { "--join" }, &peers.join(",")])
             .args(["--listen", &self.ports.peer_address(node)])
             .args(["--control", &self.ports.control_address(node)])
             .arg("--data-dir")
-            .arg(node_dir(&self.folder.path, node))
-            .args(["--cluster-id", &format!("{:032x}", self.folder.cluster_id)])
+            .arg(node_dir(&self.data_dir.path, node))
+            .args(["--cluster-id", &format!("{:032x}", self.data_dir.cluster_id)])
             .arg("--token-file")
             .arg(&self.token_file)
             .arg("--ready-file")
             .arg(self.ready_file(node))
             .arg("--log-file")
-            .arg(self.folder.path.join(format!("{node}.log")))
+            .arg(self.data_dir.path.join(format!("{node}.log")))
             .args(["--pace", &format!("{}/{}", pace.cluster, pace.real)])
             .args(["--link-delay", &format!("{link_delay_us}us")])
             .args(["--election-timeout", &format!("{}ms", timing.election_timeout_ticks * 10)])
@@ -335,7 +335,7 @@ impl ProcessCluster {
             .args(["--seed", &seed.to_string()])
             .args(["--snapshot-entries", &snapshot_entries.to_string()])
             .arg("--enable-chaos");
-        if is_first && !self.ports.bootstrapped && self.folder.former(node).is_none() {
+        if is_first && !self.ports.bootstrapped && self.data_dir.former(node).is_none() {
             command.arg("--bootstrap");
         }
         if let Some(file) = &self.spec.trace {
@@ -374,20 +374,20 @@ impl ProcessCluster {
             self.supervisor.set_paused(node, true);
         }
         let Some(process) = self.processes.get_mut(&node) else { return Ok(()) };
-        let Process { epoch_before, starts, .. } = *process;
-        *process = Process { epoch_before, starts: starts + 1, ..Process::default() };
+        let Process { previous_epoch, starts, .. } = *process;
+        *process = Process { previous_epoch, starts: starts + 1, ..Process::default() };
         Ok(())
     }
 
     /// Returns the last line of a process's standard error, sanitized for display.
-    fn last_words(&self, node: NodeId) -> String {
+    fn last_stderr_line(&self, node: NodeId) -> String {
         use std::io::{Read as _, Seek as _, SeekFrom};
         let mut bytes = Vec::new();
         if let Ok(mut file) = fs::File::open(self.stderr_file(node)) {
             let length = file.metadata().map_or(0, |meta| meta.len());
             // Ignore read errors, because the output only serves as a diagnostic.
-            let _ = file.seek(SeekFrom::Start(length.saturating_sub(STDERR_READ)));
-            let _ = file.take(STDERR_READ).read_to_end(&mut bytes);
+            let _ = file.seek(SeekFrom::Start(length.saturating_sub(STDERR_TAIL_BYTES)));
+            let _ = file.take(STDERR_TAIL_BYTES).read_to_end(&mut bytes);
         }
         let text = String::from_utf8_lossy(&bytes);
         let last = text.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
@@ -400,38 +400,38 @@ impl ProcessCluster {
     /// exit, which is empty if the console killed the process.
     fn on_exit(&mut self, node: NodeId, status: Option<ExitStatus>) -> String {
         let now_us = self.started.elapsed().as_micros() as u64;
-        let words = self.last_words(node);
-        let was_removed = host::was_removed(&node_dir(&self.folder.path, node));
+        let stderr = self.last_stderr_line(node);
+        let was_removed = host::was_removed(&node_dir(&self.data_dir.path, node));
         let code = status.and_then(|status| status.code());
-        let how = match (status.and_then(|status| status.signal()), code) {
+        let description = match (status.and_then(|status| status.signal()), code) {
             (Some(signal), _) => format!("its process was terminated by signal {signal}"),
             (None, Some(code)) => format!("its process exited with code {code}"),
             (None, None) => "its process exited".to_owned(),
         };
-        let Some(process) = self.processes.get_mut(&node) else { return how };
+        let Some(process) = self.processes.get_mut(&node) else { return description };
         process.paused = false;
         process.exit_code = code;
-        let trouble = if was_removed { Some(HaltReason::Removed) } else { code.and_then(trouble) };
-        let is_intentional = process.halts_on_purpose || was_removed;
-        process.ended = Some(match (process.killed_at_us, trouble) {
+        let halt_reason = if was_removed { Some(HaltReason::Removed) } else { code.and_then(halt_reason) };
+        let is_intentional = process.is_halt_expected || was_removed;
+        process.ended = Some(match (process.killed_at_us, halt_reason) {
             (Some(at_us), _) => RunState::Crashed { at_us },
-            (None, Some(_)) if !words.is_empty() => RunState::Halted { why: words },
-            (None, Some(_)) => RunState::Halted { why: how.clone() },
+            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { why: stderr },
+            (None, Some(_)) => RunState::Halted { why: description.clone() },
             (None, None) => RunState::Crashed { at_us: now_us },
         });
-        if process.killed_at_us.is_none() && !is_intentional && self.worst != Some(HaltReason::Violation) {
-            self.worst = trouble.or(self.worst);
+        if process.killed_at_us.is_none() && !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
+            self.worst_halt = halt_reason.or(self.worst_halt);
         }
-        let why = if process.killed_at_us.is_some() { String::new() } else { how };
-        if std::mem::take(&mut process.again)
+        let reason = if process.killed_at_us.is_some() { String::new() } else { description };
+        if std::mem::take(&mut process.restart_pending)
             && let Err(error) = self.spawn(node)
         {
-            self.cannot_start(node, &error);
+            self.record_spawn_error(node, &error);
         }
-        why
+        reason
     }
 
-    fn cannot_start(&mut self, node: NodeId, error: &ClusterError) {
+    fn record_spawn_error(&mut self, node: NodeId, error: &ClusterError) {
         if let Some(process) = self.processes.get_mut(&node) {
             process.ended = Some(RunState::Halted { why: error.to_string() });
         }
@@ -443,7 +443,7 @@ impl ProcessCluster {
 
     /// Shuts all processes down unless `keep` is set, and returns a message for the user.
     async fn stop_all(&mut self) -> String {
-        let worst = self.worst;
+        let worst_halt = self.worst_halt;
         let running: Vec<_> = self.ids().into_iter().filter(|node| self.is_alive(*node)).collect();
         for node in &running {
             // Resume the process first, because a stopped process cannot handle SIGTERM.
@@ -456,23 +456,24 @@ impl ProcessCluster {
             // Closing standard input makes a leader skip the handover, because no peer will remain.
             self.supervisor.terminate(*node);
         }
-        if !self.wait_for_ends(END_WITHIN).await {
+        if !self.wait_for_exits(SHUTDOWN_TIMEOUT).await {
             for node in self.ids() {
                 self.kill(node);
             }
-            self.wait_for_ends(KILL_WITHIN).await;
+            self.wait_for_exits(KILL_TIMEOUT).await;
         }
-        self.worst = worst.or_else(|| self.worst.filter(|trouble| *trouble == HaltReason::Violation));
-        crate::session::launcher::ALL_ENDED.to_owned()
+        self.worst_halt =
+            worst_halt.or_else(|| self.worst_halt.filter(|halt_reason| *halt_reason == HaltReason::Violation));
+        crate::session::launcher::SHUTDOWN_MESSAGE.to_owned()
     }
 
     /// Waits for all processes to exit. Returns `false` on timeout.
-    async fn wait_for_ends(&mut self, within: Duration) -> bool {
-        let deadline = Instant::now() + within;
+    async fn wait_for_exits(&mut self, timeout: Duration) -> bool {
+        let deadline = Instant::now() + timeout;
         loop {
             for (node, status) in self.supervisor.reap() {
                 if let Some(process) = self.processes.get_mut(&node) {
-                    process.again = false;
+                    process.restart_pending = false;
                 }
                 self.on_exit(node, status);
             }
@@ -489,9 +490,15 @@ impl Launcher for ProcessCluster {
         CAPABILITIES
     }
 
-    fn origin(&self) -> Origin {
+    fn info(&self) -> ClusterInfo {
         let Spec { seed, pace, .. } = self.spec.cluster;
-        Origin { name: CLUSTER.into(), hosting: Hosting::Processes, seed, data_dir: self.folder.shown(), pace }
+        ClusterInfo {
+            name: CLUSTER.into(),
+            hosting: Hosting::Processes,
+            seed,
+            data_dir: self.data_dir.display_path(),
+            pace,
+        }
     }
 
     fn clock(&self) -> Arc<dyn SessionClock> {
@@ -533,7 +540,7 @@ impl Launcher for ProcessCluster {
 
 impl ProcessStatus for ProcessCluster {
     fn nodes(&self) -> Vec<NodeId> {
-        let left = self.processes.iter().filter(|(_, process)| !process.forgotten);
+        let left = self.processes.iter().filter(|(_, process)| !process.is_removed);
         left.map(|(node, _)| *node).collect()
     }
 
@@ -543,7 +550,7 @@ impl ProcessStatus for ProcessCluster {
 
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
-        if process.again {
+        if process.restart_pending {
             return Some(RunState::Starting);
         }
         if !self.is_alive(view.id) {
@@ -556,15 +563,15 @@ impl ProcessStatus for ProcessCluster {
             return Some(RunState::Paused);
         }
         let epoch = view.status().map(|status| status.epoch);
-        if epoch.is_none() || process.epoch_before == epoch {
+        if epoch.is_none() || process.previous_epoch == epoch {
             return Some(RunState::Starting);
         }
-        let unheard = matches!(view.run_state, RunState::Unreachable { .. });
-        (self.clock.is_stopped() && unheard).then_some(RunState::Running)
+        let is_unreachable = matches!(view.run_state, RunState::Unreachable { .. });
+        (self.clock.is_stopped() && is_unreachable).then_some(RunState::Running)
     }
 
-    fn worst(&self) -> Option<HaltReason> {
-        self.worst
+    fn worst_halt(&self) -> Option<HaltReason> {
+        self.worst_halt
     }
 }
 
@@ -583,11 +590,11 @@ impl ProcessControl for ProcessCluster {
 
     fn restart(&mut self, node: NodeId, epoch: Option<Epoch>) {
         let Some(process) = self.processes.get_mut(&node) else { return };
-        process.epoch_before = epoch;
+        process.previous_epoch = epoch;
         if self.supervisor.is_alive(node) {
-            process.again = true;
+            process.restart_pending = true;
         } else if let Err(error) = self.spawn(node) {
-            self.cannot_start(node, &error);
+            self.record_spawn_error(node, &error);
         }
     }
 
@@ -622,13 +629,13 @@ impl ClockControl for ProcessCluster {
 
 impl DiskControl for ProcessCluster {
     fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Result<String, String> {
-        self.folder.flip_byte(node, file)
+        self.data_dir.flip_byte(node, file)
     }
 
     fn expect_halt(&mut self, nodes: &[NodeId]) {
         for node in nodes {
             if let Some(process) = self.processes.get_mut(node) {
-                process.halts_on_purpose = true;
+                process.is_halt_expected = true;
             }
         }
     }
@@ -645,8 +652,8 @@ impl MembershipControl for ProcessCluster {
     fn forget(&mut self, node: NodeId) {
         // The node exits by itself when it learns that it was removed.
         if let Some(process) = self.processes.get_mut(&node) {
-            process.forgotten = true;
-            process.halts_on_purpose = true;
+            process.is_removed = true;
+            process.is_halt_expected = true;
         }
     }
 }
@@ -655,7 +662,7 @@ impl MembershipControl for ProcessCluster {
 const ADDRESS_IN_USE: i32 = 69;
 
 /// Maps a node's exit code to the reason why it halted.
-const fn trouble(code: i32) -> Option<HaltReason> {
+const fn halt_reason(code: i32) -> Option<HaltReason> {
     Some(match code {
         65 => HaltReason::Corrupt,
         70 => HaltReason::Violation,

@@ -24,7 +24,7 @@ use crate::model::exchange::{NodeReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
-use crate::session::member::{Asked, READ_ONLY, asked, unsupported};
+use crate::session::member::{READ_ONLY, ReplyFuture, reply_with, unsupported};
 use crate::transport::address;
 use crate::util::codec::from_base64;
 use crate::util::sync::lock;
@@ -41,8 +41,8 @@ const CONFLICTS: [u64; 2] = [10_071, 10_164];
 const ATTEMPTS: usize = 8;
 const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
 
-fn failed(maybe_acted: bool, why: impl std::fmt::Display) -> RequestError {
-    RequestError { maybe_acted, why: safe(&why.to_string()) }
+fn failed(maybe_acted: bool, reason: impl std::fmt::Display) -> RequestError {
+    RequestError { maybe_acted, why: safe(&reason.to_string()) }
 }
 
 fn error_of(reply: &Value) -> Option<(u64, &str)> {
@@ -95,7 +95,7 @@ impl Api {
         match error_of(&self.request(subject, &headers, &body).await?) {
             None => Ok(true),
             Some((code, _)) if after.is_some() && CONFLICTS.contains(&code) => Ok(false),
-            Some((_, why)) => Err(failed(true, why)),
+            Some((_, reason)) => Err(failed(true, reason)),
         }
     }
 
@@ -110,8 +110,8 @@ impl Api {
         for _ in 0..ATTEMPTS {
             let reply = self.request(&get, "", json!({"last_by_subj": subject}).to_string().as_bytes()).await;
             let reply = reply.map_err(|error| failed(false, error.why))?;
-            if let Some((_, why)) = error_of(&reply).filter(|(code, _)| *code != NO_MESSAGE) {
-                return Err(failed(false, why));
+            if let Some((_, reason)) = error_of(&reply).filter(|(code, _)| *code != NO_MESSAGE) {
+                return Err(failed(false, reason));
             }
             let data = reply["message"]["data"].as_str().and_then(from_base64).unwrap_or_default();
             let old = data.strip_prefix(b"+").map(Bytes::copy_from_slice);
@@ -170,8 +170,8 @@ impl Api {
         let before =
             server.state().await.map_err(|error| failed(false, error.why))?.and_then(|(_, state)| state.leader);
         let body = to.as_ref().map(|to| json!({"placement": {"preferred": to}}).to_string()).unwrap_or_default();
-        if let Some((_, why)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
-            return Err(failed(false, why));
+        if let Some((_, reason)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
+            return Err(failed(false, reason));
         }
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         while Instant::now() < deadline {
@@ -186,7 +186,7 @@ impl Api {
         Err(failed(true, "the leader stepped down, but no other server has taken over"))
     }
 
-    fn submit(&self, command: &[u8]) -> Box<dyn Asked> {
+    fn submit(&self, command: &[u8]) -> Box<dyn ReplyFuture> {
         if !self.cluster.is_own() {
             return unsupported(COMMANDS);
         }
@@ -194,10 +194,10 @@ impl Api {
             return unsupported(COMMANDS);
         };
         let written = self.clone().write(command);
-        asked(async { Ok(written.await?.into()) })
+        reply_with(async { Ok(written.await?.into()) })
     }
 
-    fn read(&self, query: &[u8]) -> Box<dyn Asked> {
+    fn read(&self, query: &[u8]) -> Box<dyn ReplyFuture> {
         if !self.cluster.is_own() {
             return unsupported(COMMANDS);
         }
@@ -205,7 +205,7 @@ impl Api {
             return unsupported(COMMANDS);
         };
         let api = self.clone();
-        asked(async move {
+        reply_with(async move {
             Ok(ClientOutcome::Value {
                 index: Index::ZERO,
                 reply: KvReply::Value(api.update(&key, |old| old).await?).encode(),
@@ -214,12 +214,12 @@ impl Api {
         })
     }
 
-    fn transfer(&self, to: Option<NodeId>) -> Box<dyn Asked> {
+    fn transfer(&self, to: Option<NodeId>) -> Box<dyn ReplyFuture> {
         let moved = self.clone().step_down(to.map(|to| to.to_string()));
-        asked(async {
+        reply_with(async {
             match moved.await {
-                Err(RequestError { maybe_acted: false, why }) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why })
+                Err(RequestError { maybe_acted: false, why: reason }) => {
+                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why: reason })
                 }
                 moved => moved.map(NodeReply::Done),
             }
@@ -228,7 +228,7 @@ impl Api {
 }
 
 impl EngineApi for Api {
-    fn send(&self, request: ControlRequest) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest) -> Box<dyn ReplyFuture> {
         match request {
             ControlRequest::Submit { command } => self.submit(&command),
             ControlRequest::Read { query, .. } => self.read(&query),

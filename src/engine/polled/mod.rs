@@ -31,7 +31,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::model::exchange::{ConnectionState, NodeEvent};
 use crate::model::{ClusterEvent, ClusterEventKind, ConnectFailure};
 use crate::raft::Role;
-use crate::session::member::{Dial, NodeHandle, Sighting};
+use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use directory::Directory;
@@ -39,17 +39,17 @@ use reading::{SourceError, SourceReading};
 use track::{Contact, SourceRole, SourceSpec, Track, TrackSpec};
 
 /// The retry interval for a call that failed with a persistent error.
-const LASTING_RETRY: Duration = Duration::from_secs(10);
+const PERSISTENT_ERROR_DELAY: Duration = Duration::from_secs(10);
 
 /// The interval at which the ages in a member's snapshot are recomputed between polls.
-const REFRESH_EVERY: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// After a change in the cluster, counters are polled at the highest rate for this many election
 /// timeouts.
-const FAST_FOR: u32 = 6;
+const FAST_POLL_TIMEOUTS: u32 = 6;
 
 /// The lower limit on an accelerated polling interval, regardless of the election timeout.
-const FASTEST: Duration = Duration::from_millis(400);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 
 /// An API call that is made periodically to one member.
 pub trait Source: Send {
@@ -68,7 +68,7 @@ pub trait Source: Send {
 struct Alert {
     changed_at: Instant,
     /// The numbers of the members that may have a problem.
-    troubled: BTreeSet<u64>,
+    suspects: BTreeSet<u64>,
 }
 
 struct Cluster {
@@ -88,8 +88,8 @@ struct Member {
 struct Inner {
     track: Track,
     condition: (bool, Option<(Role, Option<String>)>),
-    sighting: Sighting,
-    sighted_at: Option<Instant>,
+    snapshot: MemberSnapshot,
+    refreshed_at: Option<Instant>,
 }
 
 struct Polled {
@@ -105,27 +105,27 @@ pub fn dial(
     sources: impl Fn(&str) -> Vec<Box<dyn Source>> + Send + Sync + 'static,
 ) -> Dial {
     let started = Instant::now();
-    let alert = watch::Sender::new(Alert { changed_at: started, troubled: BTreeSet::new() });
+    let alert = watch::Sender::new(Alert { changed_at: started, suspects: BTreeSet::new() });
     let cluster = Arc::new(Cluster { started, directory: Mutex::new(directory), alert, members: AtomicU64::new(0) });
     Arc::new(move |address| {
         let sources = sources(address);
-        let sighting = Sighting {
+        let snapshot = MemberSnapshot {
             connection: ConnectionState::Connecting,
             identity: None,
             state: None,
-            heard_at: None,
+            last_seen_at: None,
             current_at: None,
             is_remote: true,
             round_trip_us: None,
             bytes: 0,
         };
         let track = Track::new(spec.clone(), sources.iter().map(|source| source.spec()));
-        let inner = Mutex::new(Inner { track, condition: (false, None), sighting, sighted_at: None });
+        let inner = Mutex::new(Inner { track, condition: (false, None), snapshot, refreshed_at: None });
         let number = cluster.members.fetch_add(1, Ordering::Relaxed);
         let member = Arc::new(Member { number, address: address.to_owned(), cluster: Arc::clone(&cluster), inner });
         let mut tasks = JoinSet::new();
-        for (place, source) in sources.into_iter().enumerate() {
-            tasks.spawn(Arc::clone(&member).keep_polling(place, source));
+        for (index, source) in sources.into_iter().enumerate() {
+            tasks.spawn(Arc::clone(&member).keep_polling(index, source));
         }
         Arc::new(Polled { member, _tasks: tasks })
     })
@@ -142,17 +142,17 @@ impl Cluster {
 }
 
 impl Member {
-    async fn keep_polling(self: Arc<Self>, place: usize, mut source: Box<dyn Source>) {
+    async fn keep_polling(self: Arc<Self>, index: usize, mut source: Box<dyn Source>) {
         let mut alerts = self.cluster.alert.subscribe();
         loop {
             let began = Instant::now();
-            lock(&self.inner).track.begin(place, self.cluster.us(began));
+            lock(&self.inner).track.begin(index, self.cluster.us(began));
             let result = source.poll().await;
             let is_lasting = result.as_ref().is_err_and(|error| error.is_lasting);
-            self.record(place, result);
+            self.record(index, result);
             loop {
                 let due = if is_lasting {
-                    began + LASTING_RETRY
+                    began + PERSISTENT_ERROR_DELAY
                 } else {
                     self.due(&*source, began, &alerts.borrow_and_update())
                 };
@@ -166,35 +166,35 @@ impl Member {
 
     /// Returns the time at which to poll a source next.
     fn due(&self, source: &dyn Source, began: Instant, alert: &Alert) -> Instant {
-        let every = source.every();
+        let interval = source.every();
         let election_timeout = Duration::from_micros(lock(&self.inner).track.election_timeout_us());
-        let is_recent = began < alert.changed_at + election_timeout * FAST_FOR;
+        let is_recent = began < alert.changed_at + election_timeout * FAST_POLL_TIMEOUTS;
         match source.spec().role {
             // Poll all members at the same instants, so that their log indices can be compared.
             SourceRole::Position => {
-                let every_us = (every.as_micros() as u64).max(1);
-                self.cluster.instant((self.cluster.us(began) / every_us + 1) * every_us)
+                let interval_us = (interval.as_micros() as u64).max(1);
+                self.cluster.instant((self.cluster.us(began) / interval_us + 1) * interval_us)
             }
             // At this rate, four samples span a little more than two election timeouts.
             SourceRole::Counters | SourceRole::Members if is_recent => {
-                began + every.min(FASTEST.max(election_timeout * 4 / 5))
+                began + interval.min(POLL_INTERVAL_MIN.max(election_timeout * 4 / 5))
             }
-            SourceRole::Counters if !alert.troubled.is_empty() => {
-                began + every.min(FASTEST.max(election_timeout * 5 / 2))
+            SourceRole::Counters if !alert.suspects.is_empty() => {
+                began + interval.min(POLL_INTERVAL_MIN.max(election_timeout * 5 / 2))
             }
-            SourceRole::Counters | SourceRole::Members | SourceRole::Probe | SourceRole::Details => began + every,
+            SourceRole::Counters | SourceRole::Members | SourceRole::Probe | SourceRole::Details => began + interval,
         }
     }
 
-    fn record(&self, place: usize, mut result: Result<SourceReading, SourceError>) {
+    fn record(&self, index: usize, mut result: Result<SourceReading, SourceError>) {
         let now = Instant::now();
         let mut inner = lock(&self.inner);
-        inner.sighting.bytes += result.as_ref().map_or(0, |reading| reading.bytes);
+        inner.snapshot.bytes += result.as_ref().map_or(0, |reading| reading.bytes);
         lock(&self.cluster.directory).addresses.observe(&self.address, &mut result);
-        inner.track.end(place, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
-        inner.sighted_at = None;
+        inner.track.end(index, self.cluster.us(now), result, &mut lock(&self.cluster.directory));
+        inner.refreshed_at = None;
         let condition = inner.track.condition(self.cluster.us(now));
-        let is_wrong = condition.0;
+        let has_problem = condition.0;
         let has_changed = std::mem::replace(&mut inner.condition, condition) != inner.condition;
         // Unlock before updating the alert, because `due` takes the two locks in the opposite
         // order.
@@ -202,10 +202,10 @@ impl Member {
         if has_changed {
             self.cluster.alert.send_modify(|alert| {
                 alert.changed_at = now;
-                if is_wrong {
-                    alert.troubled.insert(self.number)
+                if has_problem {
+                    alert.suspects.insert(self.number)
                 } else {
-                    alert.troubled.remove(&self.number)
+                    alert.suspects.remove(&self.number)
                 };
             });
         }
@@ -213,39 +213,39 @@ impl Member {
 }
 
 impl NodeHandle for Polled {
-    fn sighting(&self) -> Sighting {
+    fn snapshot(&self) -> MemberSnapshot {
         let cluster = &self.member.cluster;
         let now = Instant::now();
         let mut inner = lock(&self.member.inner);
-        let Inner { track, sighting, sighted_at, .. } = &mut *inner;
-        if sighted_at.is_some_and(|at| now < at + REFRESH_EVERY) {
-            return sighting.clone();
+        let Inner { track, snapshot, refreshed_at, .. } = &mut *inner;
+        if refreshed_at.is_some_and(|at| now < at + REFRESH_INTERVAL) {
+            return snapshot.clone();
         }
-        *sighted_at = Some(now);
+        *refreshed_at = Some(now);
         match (track.contact(), track.state(cluster.us(now), &mut lock(&cluster.directory))) {
             (Contact::Live { began_us, ended_us }, Some((identity, state))) => {
-                sighting.connection = ConnectionState::Live;
-                sighting.identity = Some(Arc::new(identity));
-                sighting.state = Some(Arc::new(state));
-                sighting.current_at = Some(cluster.instant(began_us));
-                sighting.heard_at = Some(cluster.instant(ended_us));
-                sighting.round_trip_us = Some(ended_us - began_us);
+                snapshot.connection = ConnectionState::Live;
+                snapshot.identity = Some(Arc::new(identity));
+                snapshot.state = Some(Arc::new(state));
+                snapshot.current_at = Some(cluster.instant(began_us));
+                snapshot.last_seen_at = Some(cluster.instant(ended_us));
+                snapshot.round_trip_us = Some(ended_us - began_us);
             }
-            (Contact::Lost(SourceError { failure, why, .. }), _) => {
-                let since = if let ConnectionState::Lost { since, .. } = sighting.connection { since } else { now };
+            (Contact::Lost(SourceError { failure, why: reason, .. }), _) => {
+                let since = if let ConnectionState::Lost { since, .. } = snapshot.connection { since } else { now };
                 let refused = matches!(failure, ConnectFailure::Tls | ConnectFailure::Denied);
-                sighting.connection = ConnectionState::Lost { why, failure: Some(failure), since, refused };
+                snapshot.connection = ConnectionState::Lost { why: reason, failure: Some(failure), since, refused };
             }
             // Keep the previous state until the in-flight calls have completed.
             (Contact::Connecting | Contact::Live { .. }, _) => {}
         }
-        sighting.clone()
+        snapshot.clone()
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
         let mut inner = lock(&self.member.inner);
         let changes = inner.track.take_changes();
-        let Some(node) = inner.sighting.identity.as_ref().map(|identity| identity.node) else { return Vec::new() };
+        let Some(node) = inner.snapshot.identity.as_ref().map(|identity| identity.node) else { return Vec::new() };
         let event =
             |(at_us, change)| ClusterEvent { number: 0, at_us, what: ClusterEventKind::Polled { node, change } };
         changes.into_iter().map(event).map(NodeEvent::Event).collect()
@@ -254,6 +254,6 @@ impl NodeHandle for Polled {
 
 impl Drop for Polled {
     fn drop(&mut self) {
-        self.member.cluster.alert.send_if_modified(|alert| alert.troubled.remove(&self.member.number));
+        self.member.cluster.alert.send_if_modified(|alert| alert.suspects.remove(&self.member.number));
     }
 }

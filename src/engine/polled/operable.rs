@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crate::model::Access;
 use crate::model::exchange::{NodeEvent, Precondition};
 use crate::model::request::ControlRequest;
-use crate::session::member::{Asked, Dial, MemberCapabilities, NodeHandle, Sighting, done};
+use crate::session::member::{Dial, MemberCapabilities, MemberSnapshot, NodeHandle, ReplyFuture, done};
 
 /// Translates requests into calls to an external engine's API.
 pub(in crate::engine) trait EngineApi: Send + Sync + 'static {
     /// Sends a request once, or refuses it if the engine does not support it.
-    fn send(&self, request: ControlRequest) -> Box<dyn Asked>;
+    fn send(&self, request: ControlRequest) -> Box<dyn ReplyFuture>;
 }
 
 struct Operable<Api> {
@@ -33,12 +33,12 @@ where
 }
 
 impl<Api: EngineApi> NodeHandle for Operable<Api> {
-    fn sighting(&self) -> Sighting {
-        let mut sighting = self.polled.sighting();
-        if let Some(identity) = &mut sighting.identity {
+    fn snapshot(&self) -> MemberSnapshot {
+        let mut snapshot = self.polled.snapshot();
+        if let Some(identity) = &mut snapshot.identity {
             Arc::make_mut(identity).access = self.access;
         }
-        sighting
+        snapshot
     }
 
     fn take_events(&self) -> Vec<NodeEvent> {
@@ -49,7 +49,7 @@ impl<Api: EngineApi> NodeHandle for Operable<Api> {
         MemberCapabilities { clients: true, admin: true, ..MemberCapabilities::NONE }
     }
 
-    fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
         match request {
             // External engines have no equivalent of `arm`, so only the session enforces it.
             ControlRequest::Arm { .. } | ControlRequest::Disarm => done(),

@@ -9,7 +9,9 @@ use crate::model::request::ControlRequest;
 use crate::model::{LinkRule, LinkState};
 use crate::raft::Term;
 use crate::server::control::leases::Leases;
-use crate::session::member::{Asked, Dial, MemberCapabilities, NodeHandle, Sighting, asked, done, unsupported};
+use crate::session::member::{
+    Dial, MemberCapabilities, MemberSnapshot, NodeHandle, ReplyFuture, done, reply_with, unsupported,
+};
 use crate::util::sync::lock;
 
 const ONLY_CUTS_AND_DELAYS: &str = "the links of this cluster can only be cut or delayed, and not by message type";
@@ -21,13 +23,13 @@ struct Relayed {
 
 impl Relay {
     /// Activates a link fault. Its lease never expires, because the relay ends with the session.
-    fn inject(&self, fault: &Fault) -> Box<dyn Asked> {
+    fn inject(&self, fault: &Fault) -> Box<dyn ReplyFuture> {
         if !fault.links.iter().all(|(_, rule)| matches!(rule, LinkRule::Cut { kind: None } | LinkRule::Delay { .. })) {
             return unsupported(ONLY_CUTS_AND_DELAYS);
         }
         match self.change(|leases| leases.activate(self.session, "console", fault, 0)) {
             Ok(_) => done(),
-            Err(error) => asked(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
+            Err(error) => reply_with(ready(Ok(NodeReply::Refused { code: error.code(), why: error.to_string() }))),
         }
     }
 
@@ -37,15 +39,15 @@ impl Relay {
 }
 
 impl NodeHandle for Relayed {
-    fn sighting(&self) -> Sighting {
-        let mut sighting = self.member.sighting();
+    fn snapshot(&self) -> MemberSnapshot {
+        let mut snapshot = self.member.snapshot();
         let leases = lock(&self.relay.leases);
-        if let Some(state) = sighting.state.as_mut().filter(|_| !leases.is_empty()).map(Arc::make_mut) {
+        if let Some(state) = snapshot.state.as_mut().filter(|_| !leases.is_empty()).map(Arc::make_mut) {
             state.faults = leases.views(0);
             state.links =
-                leases.rules(&self.relay.clean).list().map(|(links, rule)| LinkState { links, rule }).collect();
+                leases.rules(&self.relay.base_rules).list().map(|(links, rule)| LinkState { links, rule }).collect();
         }
-        sighting
+        snapshot
     }
 
     fn leads(&self) -> Option<Term> {
@@ -60,7 +62,7 @@ impl NodeHandle for Relayed {
         MemberCapabilities { faults: true, ..self.member.capabilities() }
     }
 
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         let relay = &self.relay;
         match request {
             ControlRequest::Fault(fault) => relay.inject(&fault),

@@ -32,15 +32,15 @@ const CHUNKS_MAX: usize = 256;
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// A cut connection is closed after this time, because members keep dialing new ones.
-const HOLD_FOR: Duration = Duration::from_secs(10);
+const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Relay {
     /// The session that owns all faults.
     session: u128,
     leases: Mutex<Leases>,
-    clean: Rules,
+    base_rules: Rules,
     rules: watch::Sender<Rules>,
     jitter: Mutex<Rng>,
     processes: Mutex<BTreeMap<NodeId, u32>>,
@@ -48,11 +48,11 @@ pub(super) struct Relay {
 
 impl Relay {
     pub(super) fn new(members: &[NodeId], session: u128, seed: u64) -> Arc<Self> {
-        let clean = Rules::new(members.iter().copied(), 0);
+        let base_rules = Rules::new(members.iter().copied(), 0);
         let leases = Leases::new(members.iter().copied());
-        let rules = watch::Sender::new(clean.clone());
+        let rules = watch::Sender::new(base_rules.clone());
         let jitter = Mutex::new(Rng::new(seed));
-        Arc::new(Self { session, leases: Mutex::new(leases), clean, rules, jitter, processes: Mutex::default() })
+        Arc::new(Self { session, leases: Mutex::new(leases), base_rules, rules, jitter, processes: Mutex::default() })
     }
 
     pub(super) fn set_process(&self, member: NodeId, process: u32) {
@@ -62,7 +62,7 @@ impl Relay {
     fn change<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
         let mut leases = lock(&self.leases);
         let result = change(&mut leases);
-        mutant!("skip_link_fault", drop(self.rules.send_replace(leases.rules(&self.clean))));
+        mutant!("skip_link_fault", drop(self.rules.send_replace(leases.rules(&self.base_rules))));
         result
     }
 
@@ -72,7 +72,7 @@ impl Relay {
         loop {
             match listener.accept().await {
                 Ok((dialer, _)) => drop(connections.spawn(Arc::clone(&self).connect(dialer, member, address))),
-                Err(_) => sleep(ACCEPT_AGAIN).await,
+                Err(_) => sleep(ACCEPT_RETRY_DELAY).await,
             }
             while connections.try_join_next().is_some() {}
         }
@@ -117,7 +117,7 @@ impl Relay {
                     sleep_until(due).await;
                 }
                 if self.rules.borrow().is_cut(from, to) {
-                    return timeout(HOLD_FOR, self.rules.subscribe().wait_for(|rules| !rules.is_cut(from, to)))
+                    return timeout(HOLD_TIMEOUT, self.rules.subscribe().wait_for(|rules| !rules.is_cut(from, to)))
                         .await
                         .ok()
                         .map(drop);

@@ -22,7 +22,7 @@ fn inode(from_port: u16, to_port: u16) -> Option<u64> {
     let to = format!(":{to_port:04X}");
     BufReader::new(File::open("/proc/net/tcp").ok()?).lines().map_while(Result::ok).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        let is_it = fields.next()?.ends_with(&from) && fields.next()?.ends_with(&to);
-        is_it.then(|| fields.nth(6)?.parse().ok()).flatten().filter(|inode| *inode != 0)
+        let is_match = fields.next()?.ends_with(&from) && fields.next()?.ends_with(&to);
+        is_match.then(|| fields.nth(6)?.parse().ok()).flatten().filter(|inode| *inode != 0)
     })
 }

@@ -13,11 +13,11 @@ use crate::session::member::MemberState;
 
 /// An alarm is cleared if it is not reported for this many microseconds of real time. The period
 /// spans several node reports and heartbeats.
-const OVER_AFTER_US: u64 = 1_000_000;
+const CLEAR_AFTER_US: u64 = 1_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct AlarmLog {
-    numbered: u64,
+    last_number: u64,
     /// The active alarms, each with the real time in microseconds at which it was last reported.
     known: Vec<(Alarm, u64)>,
 }
@@ -30,11 +30,13 @@ fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
 /// Shows an unreachable node as halted if it gave its peers a reason before it exited.
 pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
     for alarm in alarms {
-        let (AlarmKind::Halted { why } | AlarmKind::Violation { evidence: why }) = &alarm.kind else { continue };
+        let (AlarmKind::Halted { why: reason } | AlarmKind::Violation { evidence: reason }) = &alarm.kind else {
+            continue;
+        };
         let is_gone =
             |node: &&mut NodeView| node.id == alarm.about && matches!(node.run_state, RunState::Unreachable { .. });
         if let Some(node) = nodes.iter_mut().find(is_gone) {
-            node.run_state = RunState::Halted { why: why.clone() };
+            node.run_state = RunState::Halted { why: reason.clone() };
         }
     }
 }
@@ -48,7 +50,7 @@ impl AlarmLog {
         real_us: u64,
         now_us: u64,
     ) -> (Vec<Alarm>, Vec<(NodeId, String)>) {
-        let mut told = Vec::new();
+        let mut messages = Vec::new();
         // Match unchanged alarms first, so that an alarm with new text cannot claim their entries.
         let mut found = found;
         let is_unchanged = |known: &Alarm, alarm: &Alarm| is_same_kind(known, alarm) && known.text == alarm.text;
@@ -57,42 +59,38 @@ impl AlarmLog {
             let unchanged = self.known.iter().position(|(known, _)| is_unchanged(known, &alarm));
             let changed =
                 || self.known.iter().position(|(known, seen)| *seen != real_us && is_same_kind(known, &alarm));
-            if let Some((known, seen)) = unchanged.or_else(changed).and_then(|place| self.known.get_mut(place)) {
+            if let Some((known, seen)) = unchanged.or_else(changed).and_then(|index| self.known.get_mut(index)) {
                 known.kind = alarm.kind;
                 known.text = alarm.text;
                 *seen = real_us;
                 continue;
             }
-            self.numbered += 1;
-            told.push((alarm.node, format!("alarm {} raised: {}", self.numbered, alarm.text)));
-            self.known.push((Alarm { number: self.numbered, since_us: now_us, ..alarm }, real_us));
+            self.last_number += 1;
+            messages.push((alarm.node, format!("alarm {} raised: {}", self.last_number, alarm.text)));
+            self.known.push((Alarm { number: self.last_number, since_us: now_us, ..alarm }, real_us));
         }
         // Clear divergence alarms immediately, because new evidence may point to a different
         // member.
-        let grace_us = |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { OVER_AFTER_US };
-        for (over, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {
-            let lasted = crate::util::units::age(now_us.saturating_sub(over.since_us));
-            told.push((over.node, format!("alarm {} cleared after {lasted}", over.number)));
+        let grace_us =
+            |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { CLEAR_AFTER_US };
+        for (cleared, _) in self.known.extract_if(.., |(alarm, seen)| real_us.saturating_sub(*seen) > grace_us(alarm)) {
+            let lasted = crate::util::units::age(now_us.saturating_sub(cleared.since_us));
+            messages.push((cleared.node, format!("alarm {} cleared after {lasted}", cleared.number)));
         }
-        (self.known.iter().map(|(alarm, _)| alarm.clone()).collect(), told)
+        (self.known.iter().map(|(alarm, _)| alarm.clone()).collect(), messages)
     }
 }
 
 impl Hub {
     /// Collects the alarms raised by the nodes and by the session's own checks.
-    pub(super) fn look_for_alarms(
-        &mut self,
-        states: &[Arc<MemberState>],
-        voters: &[NodeId],
-        now_us: u64,
-    ) -> Vec<Alarm> {
+    pub(super) fn collect_alarms(&mut self, states: &[Arc<MemberState>], voters: &[NodeId], now_us: u64) -> Vec<Alarm> {
         let mut found = self.nodes.alarms(&self.spec.engine);
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
         let (alarms, changed) = self.alarms.merge(found, self.real_us(), now_us);
         for (node, note) in changed {
-            self.tell(ClusterEventKind::Note { node, note });
+            self.emit(ClusterEventKind::Note { node, note });
         }
         alarms
     }
@@ -103,19 +101,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_alarm_begins_once_keeps_its_number_and_ends_once() {
+    fn alarm_keeps_its_number_until_cleared() {
         let mut log = AlarmLog::default();
         let alarm = |seconds: u64| Alarm::new(NodeId(2), format!("waits for {seconds} s"));
         let at = |ms: u64| ms * 1_000;
-        let (alarms, told) = log.merge(vec![alarm(1)], at(0), 5_000_000);
-        assert_eq!((alarms[0].number, alarms[0].since_us, told.len()), (1, 5_000_000, 1));
-        let (alarms, told) = log.merge(vec![alarm(2)], at(900), 5_900_000);
-        assert_eq!((alarms[0].number, alarms[0].text.as_str(), told.len()), (1, "waits for 2 s", 0));
-        let (alarms, told) = log.merge(Vec::new(), at(1_000), 6_000_000);
-        assert_eq!((alarms.len(), told.len()), (1, 0), "a report may lack it");
-        let (alarms, told) = log.merge(Vec::new(), at(2_000), 7_000_000);
+        let (alarms, messages) = log.merge(vec![alarm(1)], at(0), 5_000_000);
+        assert_eq!((alarms[0].number, alarms[0].since_us, messages.len()), (1, 5_000_000, 1));
+        let (alarms, messages) = log.merge(vec![alarm(2)], at(900), 5_900_000);
+        assert_eq!((alarms[0].number, alarms[0].text.as_str(), messages.len()), (1, "waits for 2 s", 0));
+        let (alarms, messages) = log.merge(Vec::new(), at(1_000), 6_000_000);
+        assert_eq!((alarms.len(), messages.len()), (1, 0), "the alarm should survive one missing report");
+        let (alarms, messages) = log.merge(Vec::new(), at(2_000), 7_000_000);
         assert!(alarms.is_empty());
-        assert_eq!(told, [(NodeId(2), "alarm 1 cleared after 2.0s".to_owned())]);
+        assert_eq!(messages, [(NodeId(2), "alarm 1 cleared after 2.0s".to_owned())]);
         assert_eq!(log.merge(vec![alarm(1)], at(3_000), 8_000_000).0[0].number, 2);
         let about = |node: u64| Alarm { about: NodeId(node), ..Alarm::new(NodeId(2), "another clock".to_owned()) };
         assert_eq!(log.merge(vec![about(3), about(4), alarm(7), alarm(8)], at(3_100), 8_000_000).0.len(), 4);

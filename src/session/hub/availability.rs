@@ -32,13 +32,13 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
     let all = view.members.voters().len();
     let quorum = view.quorum();
     if !view.members.is_majority(|voter| up.contains(&voter)) {
-        let are = |nodes: &[NodeId], what: &str| {
+        let are = |nodes: &[NodeId], text: &str| {
             let are = if let [_] = nodes { "is" } else { "are" };
-            (!nodes.is_empty()).then(|| format!("{} {are} {what}, ", format_node_ids(nodes)))
+            (!nodes.is_empty()).then(|| format!("{} {are} {text}, ", format_node_ids(nodes)))
         };
-        let why = [are(&down, "down"), are(&paused, "paused")].into_iter().flatten().collect::<String>();
+        let reason = [are(&down, "down"), are(&paused, "paused")].into_iter().flatten().collect::<String>();
         let first = if down.is_empty() { "unpause" } else { "restart" };
-        return Some(format!("{why}and a majority of {all} is {quorum}: {first} first"));
+        return Some(format!("{reason}and a majority of {all} is {quorum}: {first} first"));
     }
     let reaches = |node: NodeId, other: NodeId| up.contains(&other) && view.are_connected(node, other);
     (!up.iter().any(|node| view.members.is_majority(|other| reaches(*node, other))))
@@ -51,8 +51,8 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
         state if is_down(state) => Some(format!("{node} is down: restart it first")),
         RunState::Paused => Some(format!("{node} is paused: unpause it first")),
-        RunState::Unreachable { since_us, why } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
-            Some(format!("{node} cannot be reached: {why}"))
+        RunState::Unreachable { since_us, why: reason } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
+            Some(format!("{node} cannot be reached: {reason}"))
         }
         _ => None,
     }
@@ -61,8 +61,8 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
 /// Returns a message if a rejected token or data directory may explain why no leader is found.
 pub(super) fn refusal(view: &ClusterView) -> Option<String> {
     let denied = view.nodes.iter().find_map(|node| match (&node.run_state, node.reach.as_ref()?.failure?) {
-        (RunState::Unreachable { why, .. }, ConnectFailure::Denied) => {
-            Some(format!("{} refuses this client: {why}", node.id))
+        (RunState::Unreachable { why: reason, .. }, ConnectFailure::Denied) => {
+            Some(format!("{} refuses this client: {reason}", node.id))
         }
         _ => None,
     });

@@ -13,12 +13,12 @@ use crate::model::request::ControlRequest;
 use crate::model::{RefusalCode, Refused};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
-use crate::session::member::{Answered, NodeHandle, READ_ONLY};
+use crate::session::member::{NodeHandle, READ_ONLY, ReplyResult};
 use crate::storage::StorageError;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 
 /// The delay between attempts to start a backup.
-const AGAIN_AFTER: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Takes backups of a session's cluster.
 #[derive(Clone, Default)]
@@ -33,7 +33,7 @@ impl std::fmt::Debug for Backups {
 #[derive(Clone)]
 struct Source {
     clients: Clients,
-    hides_values: bool,
+    masks_values: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,19 +71,19 @@ impl From<Refused> for BackupError {
 }
 
 impl Backups {
-    /// Creates a backup handle. If `hides_values` is set, all backups are refused.
-    pub(super) const fn new(clients: Clients, hides_values: bool) -> Self {
-        Self(Some(Source { clients, hides_values }))
+    /// Creates a backup handle. If `masks_values` is set, all backups are refused.
+    pub(super) const fn new(clients: Clients, masks_values: bool) -> Self {
+        Self(Some(Source { clients, masks_values }))
     }
 
     /// Writes the state of the cluster to a file.
     pub async fn save(&self, spec: BackupSpec<'_>) -> Result<Backup, BackupError> {
-        let Some(Source { clients, hides_values }) = &self.0 else {
+        let Some(Source { clients, masks_values }) = &self.0 else {
             return Err(Refused::new(RefusalCode::Unsupported, "this cluster does not support backups").into());
         };
-        if *hides_values {
-            let why = "a backup contains all values, but this session masks them: use mask_values=false";
-            return Err(Refused::new(RefusalCode::AccessDenied, why).into());
+        if *masks_values {
+            let reason = "a backup contains all values, but this session masks them: use mask_values=false";
+            return Err(Refused::new(RefusalCode::AccessDenied, reason).into());
         }
         if !spec.replaces && spec.file.symlink_metadata().is_ok() {
             return up_to_date(clients, &spec).await.ok_or(BackupError::Exists);
@@ -92,7 +92,7 @@ impl Backups {
         let (node, handle, begun) = begin(clients, &spec).await?;
         let BackupPart::Begun { mut covers, summary } = begun else { return Err(unexpected(node).into()) };
         for piece in 0.. {
-            match part(node, handle.ask(ControlRequest::ReadBackup { piece }, None, spec.within).await)? {
+            match part(node, handle.send_with_timeout(ControlRequest::ReadBackup { piece }, None, spec.within).await)? {
                 BackupPart::Piece(bytes) => file.write(&bytes)?,
                 BackupPart::End { size_bytes, checksum } => {
                     covers.size_bytes = size_bytes;
@@ -102,7 +102,7 @@ impl Backups {
                 BackupPart::Begun { .. } => return Err(unexpected(node).into()),
             }
         }
-        let identity = handle.sighting().identity.ok_or_else(|| unexpected(node))?;
+        let identity = handle.snapshot().identity.ok_or_else(|| unexpected(node))?;
         let (cluster, name) = identity.cluster.clone().ok_or_else(|| unexpected(node))?;
         let label = BackupLabel {
             cluster,
@@ -122,8 +122,8 @@ impl Backups {
 async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> {
     let existing = spec.file.is_file().then(|| Backup::open(spec.file).ok()).flatten()?;
     let (_, handle, BackupPart::Begun { covers, .. }) = begin(clients, spec).await.ok()? else { return None };
-    let present = (handle.sighting().identity?.cluster.as_ref()?.0, covers.last, covers.chain);
-    (present == (existing.label.cluster, existing.snapshot.last, existing.snapshot.chain)).then_some(existing)
+    let current = (handle.snapshot().identity?.cluster.as_ref()?.0, covers.last, covers.chain);
+    (current == (existing.label.cluster, existing.snapshot.last, existing.snapshot.chain)).then_some(existing)
 }
 
 /// Asks a node to start a backup, retrying until the timeout expires.
@@ -133,7 +133,7 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
     }
     let clock = clients.clock();
     let deadline = clock.now() + spec.within;
-    let mut why = match spec.via {
+    let mut reason = match spec.via {
         Some(node) => {
             Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details"))
         }
@@ -143,24 +143,24 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
         let node = spec.via.or_else(|| clients.leader());
         if let Some((node, handle)) = node.and_then(|node| Some((node, clients.node(node)?))) {
             let left = deadline.saturating_duration_since(clock.now());
-            match part(node, handle.ask(ControlRequest::BeginBackup, None, left).await) {
+            match part(node, handle.send_with_timeout(ControlRequest::BeginBackup, None, left).await) {
                 Ok(begun) => return Ok((node, handle, begun)),
                 Err(refused) if refused.code == RefusalCode::AccessDenied => return Err(refused),
-                Err(refused) => why = refused,
+                Err(refused) => reason = refused,
             }
         }
         if clock.now() >= deadline {
-            return Err(why);
+            return Err(reason);
         }
-        clock.sleep_until(clock.now() + AGAIN_AFTER).await;
+        clock.sleep_until(clock.now() + RETRY_DELAY).await;
     }
 }
 
 /// Extracts the backup part from a node's reply.
-fn part(node: NodeId, answered: Answered) -> Result<BackupPart, Refused> {
+fn part(node: NodeId, answered: ReplyResult) -> Result<BackupPart, Refused> {
     match answered {
         Ok(NodeReply::Backup(part)) => Ok(part),
-        Ok(NodeReply::Refused { code, why }) => Err(Refused::new(code, format!("{node}: {why}"))),
+        Ok(NodeReply::Refused { code, why: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
         Ok(NodeReply::Client(ClientOutcome::Busy { .. })) => {
             Err(Refused::new(RefusalCode::NotReady, format!("{node} is busy: try again")))
         }

@@ -19,8 +19,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::availability;
-use super::safety::{self, SharedJudge};
-use super::sessions::{ClientSessions, Numbered, Place};
+use super::safety::{self, SharedChecker};
+use super::sessions::{Assignment, ClientSessions, Sequence};
 use crate::check::history::EncodedCall;
 use crate::check::live::Invocation;
 use crate::machine::Translation;
@@ -32,16 +32,16 @@ use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Ticks};
 use crate::session::clock::SessionClock;
-use crate::session::member::{Answered, NodeHandle};
+use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;
 use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
 
 /// The delay before a client looks for a leader again, in microseconds of cluster time.
-const LOOK_AGAIN_US: u64 = 20_000;
+const RETRY_DELAY_US: u64 = 20_000;
 
 #[derive(Default)]
-struct Seen {
+struct ClientStats {
     applied: Rate,
     not_applied: u64,
     unknown: u64,
@@ -55,7 +55,7 @@ struct Shared {
     timeout_us: u64,
     /// The nodes that are currently connected.
     nodes: Mutex<BTreeMap<NodeId, Arc<dyn NodeHandle>>>,
-    seen: Mutex<Seen>,
+    stats: Mutex<ClientStats>,
     sessions: ClientSessions,
     /// Whether the nodes must encode commands and decode replies, because the console does not know
     /// their state machine.
@@ -63,7 +63,7 @@ struct Shared {
     /// The latest view of the cluster.
     view: watch::Receiver<Arc<ClusterView>>,
     /// Checks that the results seen by clients are consistent.
-    judge: SharedJudge,
+    checker: SharedChecker,
 }
 
 /// The deadline of a client request. An explicit timeout is measured in real time, and the default
@@ -77,14 +77,14 @@ enum Deadline {
 impl Deadline {
     /// Returns the time of the next check: one interval from now, or a real-time deadline if that
     /// is sooner.
-    fn look_again(self, now: Instant, every: Duration) -> Instant {
+    fn next_check(self, now: Instant, interval: Duration) -> Instant {
         match self {
-            Self::Real(at) if at > now => at.min(now + every),
-            Self::Real(_) | Self::Cluster(_) => now + every,
+            Self::Real(at) if at > now => at.min(now + interval),
+            Self::Real(_) | Self::Cluster(_) => now + interval,
         }
     }
 
-    fn is_over(self, clock: &dyn SessionClock) -> bool {
+    fn has_passed(self, clock: &dyn SessionClock) -> bool {
         match self {
             Self::Real(at) => clock.now() >= at,
             Self::Cluster(at_us) => clock.cluster_now().0 >= at_us,
@@ -92,25 +92,25 @@ impl Deadline {
     }
 
     /// Returns whether the deadline and a short grace period have both passed.
-    fn is_long_over(self, clock: &dyn SessionClock) -> bool {
+    fn is_past_grace(self, clock: &dyn SessionClock) -> bool {
         match self {
-            Self::Real(at) => clock.now() >= at + Duration::from_micros(LOOK_AGAIN_US),
-            Self::Cluster(at_us) => clock.cluster_now().0 >= at_us + LOOK_AGAIN_US,
+            Self::Real(at) => clock.now() >= at + Duration::from_micros(RETRY_DELAY_US),
+            Self::Cluster(at_us) => clock.cluster_now().0 >= at_us + RETRY_DELAY_US,
         }
     }
 
     /// Sleeps until the deadline and a short grace period have both passed.
-    fn passed(self, clock: &dyn SessionClock) -> BoxFuture<'static, ()> {
+    fn sleep_past_grace(self, clock: &dyn SessionClock) -> BoxFuture<'static, ()> {
         match self {
-            Self::Real(at) => clock.sleep_until(at + Duration::from_micros(LOOK_AGAIN_US)),
-            Self::Cluster(at_us) => clock.cluster_sleep_until(at_us + LOOK_AGAIN_US),
+            Self::Real(at) => clock.sleep_until(at + Duration::from_micros(RETRY_DELAY_US)),
+            Self::Cluster(at_us) => clock.cluster_sleep_until(at_us + RETRY_DELAY_US),
         }
     }
 }
 
 /// The start time and deadline of a client request.
 #[derive(Clone, Copy)]
-struct Began {
+struct RequestTimer {
     at_us: u64,
     deadline: Deadline,
 }
@@ -126,15 +126,25 @@ impl Clients {
         clock: Arc<dyn SessionClock>,
         timeout_ticks: Ticks,
         view: watch::Receiver<Arc<ClusterView>>,
-        judge: SharedJudge,
+        checker: SharedChecker,
     ) -> Self {
         let timeout_us = timeout_ticks * crate::raft::TICK_US;
-        let (nodes, seen, sessions, translates) = Default::default();
-        Self { shared: Arc::new(Shared { clock, timeout_us, nodes, seen, sessions, translates, view, judge }) }
+        Self {
+            shared: Arc::new(Shared {
+                clock,
+                timeout_us,
+                nodes: Mutex::default(),
+                stats: Mutex::default(),
+                sessions: ClientSessions::default(),
+                translates: AtomicBool::new(false),
+                view,
+                checker,
+            }),
+        }
     }
 
     /// Makes the nodes encode typed commands and decode replies from now on.
-    pub(super) fn translate(&self) {
+    pub(super) fn enable_translation(&self) {
         self.shared.translates.store(true, Ordering::Relaxed);
     }
 
@@ -175,37 +185,37 @@ impl Clients {
 
     /// Submits a command to the leader. If `via` is set, the command is instead sent once to that
     /// node, without a client session. Dropping the future records an unknown outcome.
-    pub(super) async fn submit(&self, command: Bytes, via: Option<NodeId>, within: Option<Duration>) -> Answer {
-        let under_way = UnderWay::begin(self, &EncodedCall::Command(command.clone()));
+    pub(super) async fn submit(&self, command: Bytes, via: Option<NodeId>, timeout: Option<Duration>) -> Answer {
+        let in_flight = InFlightWrite::begin(self, &EncodedCall::Command(command.clone()));
         let answer =
-            self.translated(command, via, within, |command, began| self.submit_once(command, via, began)).await;
-        under_way.end(&answer);
+            self.with_translation(command, via, timeout, |command, timer| self.submit_once(command, via, timer)).await;
+        in_flight.end(&answer);
         answer
     }
 
-    async fn submit_once(&self, command: Bytes, via: Option<NodeId>, began: Began) -> Answer {
+    async fn submit_once(&self, command: Bytes, via: Option<NodeId>, timer: RequestTimer) -> Answer {
         loop {
-            let numbered = match via {
+            let sequence = match via {
                 Some(_) => None,
-                None => match self.shared.sessions.place(began.at_us) {
-                    Place::Numbered(numbered) => Some(numbered),
-                    Place::Without if !self.resume_sessions() => None,
-                    Place::Without | Place::NotOpen => match Box::pin(self.number(began)).await {
-                        Ok(numbered) => numbered,
+                None => match self.shared.sessions.assign(timer.at_us) {
+                    Assignment::Sequence(sequence) => Some(sequence),
+                    Assignment::Disabled if !self.resume_sessions() => None,
+                    Assignment::Disabled | Assignment::NotOpen => match Box::pin(self.assign_sequence(timer)).await {
+                        Ok(sequence) => sequence,
                         Err(answer) => return answer,
                     },
                 },
             };
-            let Some(numbered) = numbered else {
-                return self.ask(&ControlRequest::Submit { command }, via, began).await;
+            let Some(sequence) = sequence else {
+                return self.send_with_retries(&ControlRequest::Submit { command }, via, timer).await;
             };
-            let mut answer = self.ask(&numbered.request(command.clone()), None, began).await;
+            let mut answer = self.send_with_retries(&sequence.request(command.clone()), None, timer).await;
             let Answer::Client { outcome: outcome @ ClientOutcome::SessionExpired, .. } = &mut answer else {
                 return answer;
             };
             // No attempt was applied, so the command can be sent again in a new session.
-            self.shared.sessions.expired(&numbered);
-            if began.deadline.is_over(&*self.shared.clock) {
+            self.shared.sessions.expired(&sequence);
+            if timer.deadline.has_passed(&*self.shared.clock) {
                 *outcome = ClientOutcome::NotApplied {
                     reason: "the client's session was closed, and the request timed out".into(),
                 };
@@ -220,40 +230,40 @@ impl Clients {
         let status = view.leader().and_then(|leader| leader.status());
         let is_supported = status.is_some_and(|status| status.log_version.version >= SESSIONS_SINCE);
         if is_supported {
-            self.shared.sessions.supported();
+            self.shared.sessions.enable();
         }
         is_supported
     }
 
     /// Runs a client request. If the console does not know the state machine, a node first encodes
     /// the request and then decodes the reply.
-    async fn translated(
+    async fn with_translation(
         &self,
         request: Bytes,
         via: Option<NodeId>,
-        within: Option<Duration>,
-        ask: impl AsyncFnOnce(Bytes, Began) -> Answer,
+        timeout: Option<Duration>,
+        send: impl AsyncFnOnce(Bytes, RequestTimer) -> Answer,
     ) -> Answer {
-        let began = self.begin(within);
+        let timer = self.begin(timeout);
         match self.shared.translates.load(Ordering::Relaxed).then(|| Translation::from_bytes(&request)).flatten() {
-            Some(typed) => Box::pin(self.ask_typed(typed, via, began, ask)).await,
-            None => ask(request, began).await,
+            Some(typed) => Box::pin(self.send_translated(typed, via, timer, send)).await,
+            None => send(request, timer).await,
         }
     }
 
-    async fn ask_typed(
+    async fn send_translated(
         &self,
         typed: Translation,
         via: Option<NodeId>,
-        began: Began,
-        ask: impl AsyncFnOnce(Bytes, Began) -> Answer,
+        timer: RequestTimer,
+        send: impl AsyncFnOnce(Bytes, RequestTimer) -> Answer,
     ) -> Answer {
-        let request = match self.ask(&ControlRequest::Translate(typed), via, began).await {
+        let request = match self.send_with_retries(&ControlRequest::Translate(typed), via, timer).await {
             Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. } => reply,
             // Translation failed, because the text is invalid or no node responded.
             answer => return answer,
         };
-        let mut answer = ask(request, Began { at_us: self.now_us(), ..began }).await;
+        let mut answer = send(request, RequestTimer { at_us: self.now_us(), ..timer }).await;
         if let Answer::Client {
             outcome: ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. },
             ..
@@ -262,7 +272,7 @@ impl Clients {
             let described = ControlRequest::Translate(Translation::Reply(reply.clone()));
             // If no node can decode the reply, it is shown as raw bytes.
             if let Answer::Client { outcome: ClientOutcome::Value { reply: described, .. }, .. } =
-                self.ask(&described, via, began).await
+                self.send_with_retries(&described, via, timer).await
             {
                 *reply = described;
             }
@@ -271,7 +281,7 @@ impl Clients {
     }
 
     /// Returns the node after `last`, in round-robin order.
-    fn anybody(&self, last: Option<NodeId>) -> Option<NodeId> {
+    fn next_node(&self, last: Option<NodeId>) -> Option<NodeId> {
         let nodes = lock(&self.shared.nodes);
         let later = nodes.keys().find(|node| last.is_none_or(|last| **node > last));
         later.or_else(|| nodes.keys().next()).copied()
@@ -284,18 +294,19 @@ impl Clients {
         query: Bytes,
         via: Option<NodeId>,
         level: Level,
-        within: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> Answer {
-        let read = async |query, began| self.ask(&ControlRequest::Read { query, level }, via, began).await;
+        let read =
+            async |query, timer| self.send_with_retries(&ControlRequest::Read { query, level }, via, timer).await;
         // A local read may be stale, so it is not checked for linearizability.
-        let is_judged = level != Level::Local;
-        let invoked = is_judged.then(|| lock(&self.shared.judge).invoked(&EncodedCall::Query(query.clone())));
-        let answer = self.translated(query, via, within, read).await;
+        let is_checked = level != Level::Local;
+        let invoked = is_checked.then(|| lock(&self.shared.checker).invoked(&EncodedCall::Query(query.clone())));
+        let answer = self.with_translation(query, via, timeout, read).await;
         if let Some(invoked) = invoked {
-            safety::record_result(&self.shared.judge, invoked, &answer);
+            safety::record_result(&self.shared.checker, invoked, &answer);
         }
         if matches!(answer, Answer::Client { outcome: ClientOutcome::Value { .. }, .. }) {
-            lock(&self.shared.seen).reads += 1;
+            lock(&self.shared.stats).reads += 1;
         }
         answer
     }
@@ -303,46 +314,46 @@ impl Clients {
     /// Asks the leader to change the membership, provided that the current configuration is still
     /// the one at index `decided_on`.
     pub(super) async fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> Answer {
-        self.ask(&ControlRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
+        self.send_with_retries(&ControlRequest::ChangeMembers { changes, decided_on }, None, self.begin(None)).await
     }
 
     /// Assigns a sequence number to a command, opening a client session if necessary. Returns
     /// `None` if the cluster does not support sessions. On failure, returns the answer for the
     /// unsent command.
-    async fn number(&self, began: Began) -> Result<Option<Numbered>, Answer> {
+    async fn assign_sequence(&self, timer: RequestTimer) -> Result<Option<Sequence>, Answer> {
         let sessions = &self.shared.sessions;
         loop {
-            match sessions.place(self.now_us()) {
-                Place::Numbered(numbered) => return Ok(Some(numbered)),
-                Place::Without => return Ok(None),
-                Place::NotOpen => {}
+            match sessions.assign(self.now_us()) {
+                Assignment::Sequence(sequence) => return Ok(Some(sequence)),
+                Assignment::Disabled => return Ok(None),
+                Assignment::NotOpen => {}
             }
-            let _one_opens = tokio::select! {
+            let _guard = tokio::select! {
                             biased;
                             opening = sessions.opening.lock() => opening,
-                            () = began.deadline.passed(&*self.shared.clock) => {
-                                let why = "no session could be opened in time; check the nodes with `status`".into();
-            let outcome = ClientOutcome::NotApplied { reason: why };
-            let took_us = self.now_us() - began.at_us;
+                            () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
+                                let reason = "no session could be opened in time; check the nodes with `status`".into();
+            let outcome = ClientOutcome::NotApplied { reason };
+            let took_us = self.now_us() - timer.at_us;
                                 return Err(Answer::Client { outcome, node: None, took_us });
                             }
                         };
-            if !matches!(sessions.place(self.now_us()), Place::NotOpen) {
+            if !matches!(sessions.assign(self.now_us()), Assignment::NotOpen) {
                 continue;
             }
-            match self.ask(&ControlRequest::InSession(SessionRequest::Open), None, began).await {
+            match self.send_with_retries(&ControlRequest::InSession(SessionRequest::Open), None, timer).await {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
                     sessions.opened(position.index, self.now_us());
                 }
-                Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.unsupported(self.now_us()),
+                Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.disable(self.now_us()),
                 Answer::Client {
                     outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,
                     took_us,
                 } => {
-                    let why =
+                    let reason =
                         "no majority confirmed the client's new session in time, so the write was not sent".into();
-                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason: why }, node, took_us });
+                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, took_us });
                 }
                 answer => return Err(answer),
             }
@@ -350,60 +361,63 @@ impl Clients {
     }
 
     /// Starts the timeout of a client request.
-    fn begin(&self, within: Option<Duration>) -> Began {
+    fn begin(&self, timeout: Option<Duration>) -> RequestTimer {
         let at_us = self.now_us();
-        let deadline = match within {
-            Some(within) => Deadline::Real(self.shared.clock.now() + within),
+        let deadline = match timeout {
+            Some(timeout) => Deadline::Real(self.shared.clock.now() + timeout),
             None => Deadline::Cluster(at_us + self.shared.timeout_us),
         };
-        Began { at_us, deadline }
+        RequestTimer { at_us, deadline }
     }
 
     /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
-    async fn ask(&self, request: &ControlRequest, via: Option<NodeId>, began: Began) -> Answer {
+    async fn send_with_retries(&self, request: &ControlRequest, via: Option<NodeId>, timer: RequestTimer) -> Answer {
         let clock = &self.shared.clock;
-        let deadline = began.deadline;
+        let deadline = timer.deadline;
         let mut hint = None;
         let mut last = None;
         let is_local =
             matches!(request, ControlRequest::Read { level: Level::Local, .. } | ControlRequest::Translate(_));
-        let mut standing = RequestState::new(request);
-        let answer = |outcome, node| Answer::Client { outcome, node, took_us: self.now_us() - began.at_us };
+        let mut state = RequestState::new(request);
+        let answer = |outcome, node| Answer::Client { outcome, node, took_us: self.now_us() - timer.at_us };
         loop {
             let leads = self.leader();
             let node =
                 via.or_else(|| hint.take()).or_else(|| leads.filter(|leader| !is_local || last != Some(*leader)));
-            let node = node.or_else(|| if is_local { self.anybody(last) } else { None });
+            let node = node.or_else(|| if is_local { self.next_node(last) } else { None });
             last = node;
             if let Some((node, handle)) = node.and_then(|node| Some((node, self.node(node)?))) {
-                let answered = self.ask_node(node, &*handle, request, via.is_none(), leads, deadline).await;
-                if let Ok(NodeReply::Refused { code, why }) = &answered
-                    && standing.told_by == Some(*code)
+                let answered = self.send_once(node, &*handle, request, via.is_none(), leads, deadline).await;
+                if let Ok(NodeReply::Refused { code, why: reason }) = &answered
+                    && state.final_refusal == Some(*code)
                 {
-                    return Answer::Refused { code: *code, why: why.clone() };
+                    return Answer::Refused { code: *code, why: reason.clone() };
                 }
-                match standing.next(answered, node) {
+                match state.next(answered, node) {
                     Next::Answer(outcome) => return answer(outcome, Some(node)),
-                    Next::Retry { because, .. } if via.is_some() && !standing.is_read => {
-                        return answer(ClientOutcome::NotApplied { reason: because }, Some(node));
+                    Next::Retry { cause, .. } if via.is_some() && !state.is_read => {
+                        return answer(ClientOutcome::NotApplied { reason: cause }, Some(node));
                     }
-                    Next::Retry { at, because } => (hint, standing.why) = (at, because),
+                    Next::Retry { at, cause } => {
+                        hint = at;
+                        state.last_error = cause;
+                    }
                 }
-            } else if let Some(gone) = self.is_hopeless(via) {
-                standing.why = gone.into();
-                return answer(standing.give_up(), via);
+            } else if let Some(gone) = self.unavailable_reason(via) {
+                state.last_error = gone.into();
+                return answer(state.give_up(), via);
             } else if let Some(node) = via {
-                standing.why = format!("{node} is not responding; run `status` for details").into();
-            } else if let Some(why) = availability::refusal(&self.shared.view.borrow()) {
-                standing.why = why.into();
+                state.last_error = format!("{node} is not responding; run `status` for details").into();
+            } else if let Some(reason) = availability::refusal(&self.shared.view.borrow()) {
+                state.last_error = reason.into();
             }
-            if deadline.is_over(&**clock) {
-                return answer(standing.give_up(), last);
+            if deadline.has_passed(&**clock) {
+                return answer(state.give_up(), last);
             }
             if hint.is_none() {
                 tokio::select! {
-                    () = clock.cluster_sleep_until(self.now_us() + LOOK_AGAIN_US) => {}
-                    () = deadline.passed(&**clock) => {}
+                    () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
+                    () = deadline.sleep_past_grace(&**clock) => {}
                 }
             }
         }
@@ -411,42 +425,42 @@ impl Clients {
 
     /// Sends a request to one node, without retrying.
     ///
-    /// If `may_move` is set and a leader other than `before` is elected, this stops waiting,
+    /// If `may_redirect` is set and a leader other than `before` is elected, this stops waiting,
     /// provided that the request is unsent or safe to repeat.
-    async fn ask_node(
+    async fn send_once(
         &self,
         node: NodeId,
         handle: &dyn NodeHandle,
         request: &ControlRequest,
-        may_move: bool,
+        may_redirect: bool,
         before: Option<NodeId>,
         deadline: Deadline,
-    ) -> Answered {
+    ) -> ReplyResult {
         let clock = &self.shared.clock;
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
-        let every = clock.to_real(ClusterDuration::from_micros(LOOK_AGAIN_US));
-        let silent = |why: String| Err(RequestError { maybe_acted: true, why });
-        let mut asked = handle.send(request.clone(), None);
+        let interval = clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US));
+        let silent = |reason: String| Err(RequestError { maybe_acted: true, why: reason });
+        let mut pending = handle.send(request.clone(), None);
         loop {
             // One timer covers all the checks below, because most replies arrive before it fires.
             tokio::select! {
                 biased;
-                answered = &mut asked => return answered,
-                () = clock.sleep_until(deadline.look_again(clock.now(), every)) => {}
+                answered = &mut pending => return answered,
+                () = clock.sleep_until(deadline.next_check(clock.now(), interval)) => {}
             }
             // Let the connection report the timeout, because it knows whether the request was sent.
-            if let Some(answered) = deadline.is_over(&**clock).then(|| asked.give_up()).flatten() {
+            if let Some(answered) = deadline.has_passed(&**clock).then(|| pending.give_up()).flatten() {
                 return answered;
             }
-            if deadline.is_long_over(&**clock) {
+            if deadline.is_past_grace(&**clock) {
                 return silent(format!("{node} did not respond in time"));
             }
-            if may_move && self.leader().is_some_and(is_new) {
+            if may_redirect && self.leader().is_some_and(is_new) {
                 if is_repeatable {
                     return silent(format!("{node} did not respond, and is no longer the leader"));
                 }
-                if let Some(answered) = asked.is_unsent().then(|| asked.give_up()).flatten() {
+                if let Some(answered) = pending.is_unsent().then(|| pending.give_up()).flatten() {
                     return answered;
                 }
             }
@@ -454,7 +468,7 @@ impl Clients {
     }
 
     /// Returns the reason why waiting for the node `via`, or for any leader, is known to be futile.
-    fn is_hopeless(&self, via: Option<NodeId>) -> Option<String> {
+    fn unavailable_reason(&self, via: Option<NodeId>) -> Option<String> {
         let view = self.shared.view.borrow();
         match via {
             Some(node) => availability::is_gone(&view, node),
@@ -463,29 +477,29 @@ impl Clients {
     }
 
     pub(super) fn view(&self, now_us: u64) -> ClientsView {
-        let mut seen = lock(&self.shared.seen);
+        let mut stats = lock(&self.shared.stats);
         ClientsView {
-            applied: seen.applied.total(),
-            not_applied: seen.not_applied,
-            unknown: seen.unknown,
-            reads: seen.reads,
-            waiting: seen.waiting,
-            applied_per_second: seen.applied.per_second(now_us),
-            latency: seen.latency.latency(),
+            applied: stats.applied.total(),
+            not_applied: stats.not_applied,
+            unknown: stats.unknown,
+            reads: stats.reads,
+            waiting: stats.waiting,
+            applied_per_second: stats.applied.per_second(now_us),
+            latency: stats.latency.latency(),
         }
     }
 }
 
 /// Tracks an in-flight write, and records an unknown outcome if it is dropped early.
-struct UnderWay<'a> {
+struct InFlightWrite<'a> {
     clients: &'a Clients,
     invoked: Option<Invocation>,
 }
 
-impl<'a> UnderWay<'a> {
+impl<'a> InFlightWrite<'a> {
     fn begin(clients: &'a Clients, call: &EncodedCall) -> Self {
-        lock(&clients.shared.seen).waiting += 1;
-        Self { clients, invoked: Some(lock(&clients.shared.judge).invoked(call)) }
+        lock(&clients.shared.stats).waiting += 1;
+        Self { clients, invoked: Some(lock(&clients.shared.checker).invoked(call)) }
     }
 
     fn end(mut self, answer: &Answer) {
@@ -495,23 +509,23 @@ impl<'a> UnderWay<'a> {
     fn count(&mut self, answer: &Answer) {
         let Some(invoked) = self.invoked.take() else { return };
         let shared = &self.clients.shared;
-        safety::record_result(&shared.judge, invoked, answer);
+        safety::record_result(&shared.checker, invoked, answer);
         let now_us = self.clients.now_us();
-        let mut seen = lock(&shared.seen);
-        seen.waiting -= 1;
+        let mut stats = lock(&shared.stats);
+        stats.waiting -= 1;
         match answer {
             Answer::Client { outcome: ClientOutcome::Applied { .. }, took_us, .. } => {
-                seen.applied.add(1);
-                seen.latency.add(*took_us);
+                stats.applied.add(1);
+                stats.latency.add(*took_us);
             }
-            Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => seen.unknown += 1,
-            _ => seen.not_applied += 1,
+            Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => stats.unknown += 1,
+            _ => stats.not_applied += 1,
         }
-        seen.applied.per_second(now_us);
+        stats.applied.per_second(now_us);
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
         let outcome = ClientOutcome::Unknown { reason: "the request was canceled before a response arrived".into() };
         self.count(&Answer::Client { outcome, node: None, took_us: 0 });
@@ -541,11 +555,11 @@ impl SessionClients {
     }
 
     /// Executes a write or a read. Returns `None` for any other operation.
-    pub(crate) async fn ask(&self, operation: Operation, within: Option<Duration>) -> Option<Answer> {
+    pub(crate) async fn ask(&self, operation: Operation, timeout: Option<Duration>) -> Option<Answer> {
         let clients = self.0.as_ref()?;
         match operation {
-            Operation::Submit { command, via } => Some(clients.submit(command, via, within).await),
-            Operation::Read { query, via, level } => Some(clients.read(query, via, level, within).await),
+            Operation::Submit { command, via } => Some(clients.submit(command, via, timeout).await),
+            Operation::Read { query, via, level } => Some(clients.read(query, via, level, timeout).await),
             _ => None,
         }
     }
@@ -561,9 +575,9 @@ struct RequestState {
     is_opening: bool,
     /// The refusal code that is returned to the caller unchanged, because it concerns the request
     /// itself.
-    told_by: Option<RefusalCode>,
+    final_refusal: Option<RefusalCode>,
     /// The reason why the latest attempt failed.
-    why: FailureReason,
+    last_error: FailureReason,
     /// The error of an earlier attempt that may have taken effect, if there was one.
     maybe_acted: Option<FailureReason>,
 }
@@ -573,7 +587,7 @@ enum Next {
     /// Return this outcome to the caller.
     Answer(ClientOutcome),
     /// Retry the request, at the given node if the leader is known.
-    Retry { at: Option<NodeId>, because: FailureReason },
+    Retry { at: Option<NodeId>, cause: FailureReason },
 }
 
 impl RequestState {
@@ -582,12 +596,12 @@ impl RequestState {
             is_read: matches!(request, ControlRequest::Read { .. } | ControlRequest::Translate(_)),
             is_repeatable: matches!(request, ControlRequest::InSession(_)),
             is_opening: matches!(request, ControlRequest::InSession(SessionRequest::Open)),
-            told_by: match request {
+            final_refusal: match request {
                 ControlRequest::InSession(SessionRequest::Open) => Some(RefusalCode::Unsupported),
                 ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
-            why: "no leader was found in time; check the nodes with `status`".into(),
+            last_error: "no leader was found in time; check the nodes with `status`".into(),
             maybe_acted: None,
         }
     }
@@ -595,20 +609,20 @@ impl RequestState {
     /// Returns the outcome of a request that will not be retried any more.
     fn give_up(self) -> ClientOutcome {
         match self {
-            Self { maybe_acted: Some(why), .. } => ClientOutcome::Unknown { reason: why },
-            Self { is_read: true, why, .. } => ClientOutcome::ReadFailed { reason: why },
-            Self { why, .. } => ClientOutcome::NotApplied { reason: why },
+            Self { maybe_acted: Some(reason), .. } => ClientOutcome::Unknown { reason },
+            Self { is_read: true, last_error: reason, .. } => ClientOutcome::ReadFailed { reason },
+            Self { last_error: reason, .. } => ClientOutcome::NotApplied { reason },
         }
     }
 
     /// Converts a node's reply, or a transport error, into the outcome of one attempt.
-    fn outcome(&self, answered: Answered) -> ClientOutcome {
+    fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
         match answered {
             Ok(NodeReply::Client(outcome)) => outcome,
-            Ok(NodeReply::Refused { why, .. }) => ClientOutcome::NotApplied { reason: why.into() },
+            Ok(NodeReply::Refused { why: reason, .. }) => ClientOutcome::NotApplied { reason: reason.into() },
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
-            Ok(NodeReply::Done(what)) => {
-                ClientOutcome::Unknown { reason: format!("the node responded without a result: {what}").into() }
+            Ok(NodeReply::Done(text)) => {
+                ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
             }
             Ok(NodeReply::Backup(_) | NodeReply::Journal(_)) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
@@ -620,12 +634,12 @@ impl RequestState {
         }
     }
 
-    fn next(&mut self, answered: Answered, node: NodeId) -> Next {
+    fn next(&mut self, answered: ReplyResult, node: NodeId) -> Next {
         let outcome = self.outcome(answered);
-        let (at, because) = match outcome {
-            ClientOutcome::Unknown { reason: why } if self.is_repeatable => {
-                self.maybe_acted = Some(why.clone()).filter(|_| !self.is_opening);
-                (None, why)
+        let (at, cause) = match outcome {
+            ClientOutcome::Unknown { reason } if self.is_repeatable => {
+                self.maybe_acted = Some(reason.clone()).filter(|_| !self.is_opening);
+                (None, reason)
             }
             ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {
                 // Retrying in a new session could apply the command twice.
@@ -633,8 +647,8 @@ impl RequestState {
             }
             // `NotApplied` covers only this attempt. An earlier attempt may still have been
             // applied.
-            ClientOutcome::NotApplied { reason: why } if self.maybe_acted.is_some() || why.is_transient() => {
-                (None, why)
+            ClientOutcome::NotApplied { reason } if self.maybe_acted.is_some() || reason.is_transient() => {
+                (None, reason)
             }
             ClientOutcome::Applied { .. }
             | ClientOutcome::Value { .. }
@@ -651,8 +665,8 @@ impl RequestState {
                 None,
                 format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed or applied").into(),
             ),
-            ClientOutcome::ReadFailed { reason: why } => (None, why),
+            ClientOutcome::ReadFailed { reason } => (None, reason),
         };
-        Next::Retry { at, because }
+        Next::Retry { at, cause }
     }
 }

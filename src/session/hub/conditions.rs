@@ -22,7 +22,7 @@ pub(super) struct Wait {
 
 /// Removes the waits that have succeeded or failed, and returns their answers. `fresh` returns
 /// whether a node has reported since a given time.
-pub(super) fn settle(
+pub(super) fn resolve(
     waits: &mut Vec<Wait>,
     view: &ClusterView,
     now: Instant,
@@ -30,13 +30,13 @@ pub(super) fn settle(
 ) -> Vec<(OperationId, Answer)> {
     let mut settled = Vec::new();
     waits.retain(|wait| {
-        let answer = match holds(wait, view, &fresh) {
-            Ok(what) => Answer::Done(what),
-            Err(why) if now.saturating_duration_since(wait.started) >= wait.timeout => {
-                Answer::TimedOut { why: format!("condition not met within {} s: {why}", wait.timeout.as_secs_f32()) }
+        let answer = match evaluate(wait, view, &fresh) {
+            Ok(text) => Answer::Done(text),
+            Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => {
+                Answer::TimedOut { why: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()) }
             }
             // New reports may show that the condition can no longer be met.
-            Err(_) => match never(wait.condition, view).or_else(|| nobody_has(wait, view, &fresh)) {
+            Err(_) => match impossible(wait.condition, view).or_else(|| entry_unreachable(wait, view, &fresh)) {
                 Some(refused) => refused.into(),
                 None => return true,
             },
@@ -48,24 +48,24 @@ pub(super) fn settle(
 }
 
 /// Returns an error if the condition cannot be met by waiting alone.
-pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused> {
+pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Refused> {
     let is_member = |node: NodeId| {
         let ids = || format_node_ids(view.nodes.iter().map(|node| &node.id));
-        let why = || format!("there is no {node}; members are {}", ids());
+        let reason = || format!("there is no {node}; members are {}", ids());
         // While the member list is still empty, any node might be a member.
-        (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, why()))
+        (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, reason()))
     };
     match condition {
         Condition::Leader | Condition::Converged => availability::cannot_lead(view)
-            .map(|why| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {why}"))),
+            .map(|reason| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {reason}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // A remote node may be restarted externally, so fail early only in a cluster that the
             // console started.
-            let own = view.session.mode == SessionMode::Own;
+            let is_local = view.session.mode == SessionMode::Own;
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
             let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".to_owned());
-            let gone = availability::is_gone(view, node).or_else(stopped).filter(|_| own)?;
+            let gone = availability::is_gone(view, node).or_else(stopped).filter(|_| is_local)?;
             Some(Refused::new(RefusalCode::NotRunning, format!("the condition cannot be met: {gone}")))
         }),
         Condition::Down(node) => is_member(node),
@@ -74,19 +74,19 @@ pub(super) fn never(condition: Condition, view: &ClusterView) -> Option<Refused>
 
 /// Returns an error if no node has the awaited entry and no leader can be elected to write it. This
 /// requires fresh reports from all running nodes.
-fn nobody_has(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Option<Refused> {
+fn entry_unreachable(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Option<Refused> {
     let Condition::Applied { index, .. } = wait.condition else { return None };
-    let reports = young(wait, view, fresh).ok()?;
+    let reports = fresh_reports(wait, view, fresh).ok()?;
     let has = |node: &&NodeView| node.last.is_none_or(|last| last.index >= index);
-    let why = availability::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
+    let reason = availability::cannot_lead(view).filter(|_| !reports.iter().any(has))?;
     Some(Refused::new(
         RefusalCode::NoLeader,
-        format!("the condition cannot be met: no node has entry {index}, and {why}"),
+        format!("the condition cannot be met: no node has entry {index}, and {reason}"),
     ))
 }
 
 /// Returns the reports of all running nodes, or an error if any report predates the wait.
-fn young<'a>(
+fn fresh_reports<'a>(
     wait: &Wait,
     view: &'a ClusterView,
     fresh: &impl Fn(NodeId, Instant) -> bool,
@@ -108,19 +108,21 @@ fn young<'a>(
     Ok(reports)
 }
 
-fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Result<String, String> {
+fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Result<String, String> {
     match wait.condition {
         Condition::Leader => {
             // Fresh reports from a majority are enough, so an unresponsive node does not delay the
             // wait.
-            let is_young = |node: &&NodeView| node.run_state == RunState::Running && fresh(node.id, wait.started);
-            let leader = working_leader(view, &view.nodes.iter().filter(is_young).collect::<Vec<_>>())?;
+            let has_fresh_report =
+                |node: &&NodeView| node.run_state == RunState::Running && fresh(node.id, wait.started);
+            let leader = working_leader(view, &view.nodes.iter().filter(has_fresh_report).collect::<Vec<_>>())?;
             Ok(format!("{} leads term {}", leader.id, or_dash(leader.term)))
         }
         Condition::Converged => {
-            let reports = young(wait, view, fresh)?;
+            let reports = fresh_reports(wait, view, fresh)?;
             let leader = working_leader(view, &reports)?;
-            let (last, end) = (leader.last, leader.last.map(|last| last.index).or(leader.commit));
+            let last = leader.last;
+            let end = last.map(|last| last.index).or(leader.commit);
             let digest = |node: &NodeView| node.status().map(|status| status.digest);
             for node in &reports {
                 if end.is_none()
@@ -144,7 +146,7 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
             Ok(format!("{} nodes are at {}{state}", reports.len(), or_dash(last)))
         }
         Condition::Applied { node, index } => {
-            let reports = young(wait, view, fresh)?;
+            let reports = fresh_reports(wait, view, fresh)?;
             let applied = reports.iter().find(|report| report.id == node).and_then(|report| report.applied);
             match applied {
                 Some(applied) if applied >= index => Ok(format!("{node} has applied {applied}")),
@@ -154,11 +156,13 @@ fn holds(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bo
         }
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
             Some(RunState::Crashed { .. }) => Ok(format!("{node} is down")),
-            Some(RunState::Halted { why }) => Ok(format!("{node} halted: {why}")),
+            Some(RunState::Halted { why: reason }) => Ok(format!("{node} halted: {reason}")),
             Some(
                 RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused | RunState::Sealed,
             ) => Err(format!("{node} is running")),
-            Some(RunState::Unreachable { why, .. }) => Err(format!("it is unknown whether {node} is running: {why}")),
+            Some(RunState::Unreachable { why: reason, .. }) => {
+                Err(format!("it is unknown whether {node} is running: {reason}"))
+            }
             None => Err(format!("there is no {node}")),
         },
     }
@@ -171,9 +175,9 @@ fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'
         return Err("there is no leader".into());
     };
     let reaches = |node: NodeId| view.are_connected(leader.id, node);
-    let believes =
+    let follows =
         |report: &&&NodeView| report.leader == Some(leader.id) && report.term == leader.term && reaches(report.id);
-    let have = reports.iter().filter(believes).count();
+    let have = reports.iter().filter(follows).count();
     if have < view.quorum() {
         return Err(format!("{} leads, but only {have} of {} follow it", leader.id, view.nodes.len()));
     }

@@ -8,26 +8,26 @@ use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
 
 /// How long to retry while nothing listens at any address, in case the nodes are just starting.
-const NOBODY_FOR: Duration = Duration::from_secs(1);
+const NO_LISTENER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout for the first response from any address.
-const FIRST_ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long to wait for the other endpoints after the first responds. A frozen node delays each CLI
 /// command by this much.
-const OTHERS_WITHIN: Duration = Duration::from_millis(300);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long to wait for the other endpoints if the first lists fewer members than there are
 /// endpoints. Such a node may have been restored as a separate cluster.
-const UNLISTED_WITHIN: Duration = Duration::from_secs(3);
+const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Hub {
     /// Connects to the fallback addresses, unless a primary address promptly reports the
     /// membership.
     pub(crate) async fn fall_back_to(&mut self, fallback: &[String]) {
-        while !fallback.is_empty() && self.clock.now() < self.started + OTHERS_WITHIN {
+        while !fallback.is_empty() && self.clock.now() < self.started + STRAGGLER_TIMEOUT {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
-            self.nodes.read_sightings();
+            self.nodes.read_snapshots();
             if self.nodes.all().iter().any(|node| node.configuration().is_some()) {
                 return;
             }
@@ -39,31 +39,31 @@ impl Hub {
 
     /// Waits until any node responds. Fails immediately if all nodes reject the console, after one
     /// second if nothing is listening, and otherwise after five seconds.
-    pub(crate) async fn reached(&mut self) -> Result<(), ClusterError> {
+    pub(crate) async fn wait_for_first_response(&mut self) -> Result<(), ClusterError> {
         loop {
-            self.nodes.read_sightings();
+            self.nodes.read_snapshots();
             if self.nodes.all().iter().any(nodes::Node::is_live) {
                 self.choose_cluster().await;
                 return Ok(());
             }
             let states: Vec<_> =
-                self.nodes.all().iter().map(|node| (&node.address, &node.sighting.connection)).collect();
+                self.nodes.all().iter().map(|node| (&node.address, &node.snapshot.connection)).collect();
             let refused = states.iter().all(|(_, state)| matches!(state, ConnectionState::Lost { refused: true, .. }));
-            let nobody = states.iter().all(|(_, state)| state.finds_nobody());
+            let no_listener = states.iter().all(|(_, state)| state.finds_nobody());
             let waited = self.clock.now().saturating_duration_since(self.started);
-            if refused || nobody && waited > NOBODY_FOR || waited > FIRST_ANSWER_WITHIN {
-                let why = requests::each_once(states.iter().filter_map(|(address, state)| match state {
-                    ConnectionState::Lost { why, .. } => Some(((*address).clone(), why.clone())),
+            if refused || (no_listener && waited > NO_LISTENER_TIMEOUT) || waited > FIRST_RESPONSE_TIMEOUT {
+                let reason = requests::group_by_message(states.iter().filter_map(|(address, state)| match state {
+                    ConnectionState::Lost { why: reason, .. } => Some(((*address).clone(), reason.clone())),
                     ConnectionState::Connecting => Some(((*address).clone(), "no response".to_owned())),
                     ConnectionState::Live => None,
                 }));
                 if refused {
-                    return Err(ClusterError::NotLetIn { why });
+                    return Err(ClusterError::NotLetIn { why: reason });
                 }
                 if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
-                    return Err(ClusterError::NoState { why });
+                    return Err(ClusterError::NoState { why: reason });
                 }
-                return Err(ClusterError::NoAnswer { why });
+                return Err(ClusterError::NoAnswer { why: reason });
             }
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
         }
@@ -78,7 +78,7 @@ impl Hub {
             let all = self.nodes.all();
             let (agreeing, listed) =
                 all.iter().map(|node| other_clusters::support(node, all)).max().unwrap_or_default();
-            let limit = if listed < all.len() { UNLISTED_WITHIN } else { OTHERS_WITHIN };
+            let limit = if listed < all.len() { UNLISTED_TIMEOUT } else { STRAGGLER_TIMEOUT };
             // Wait for servers that may not be members. They should raise an alarm, but later steps
             // wait only for members.
             let awaits_outsider = listed < all.len() && all.iter().any(|node| node.polled().is_some());
@@ -86,19 +86,19 @@ impl Hub {
                 break;
             }
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
-            self.nodes.read_sightings();
+            self.nodes.read_snapshots();
         }
-        self.nodes.look(self.clock.now());
+        self.nodes.poll(self.clock.now());
     }
 
     /// Fails if the endpoints belong to different clusters. Otherwise, a command would go to
     /// whichever cluster responded first.
     pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
         let given = self.launcher.addresses();
-        let until = self.clock.now() + OTHERS_WITHIN;
+        let until = self.clock.now() + STRAGGLER_TIMEOUT;
         while self.nodes.is_connecting(&given) && self.clock.now() < until {
             self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
-            self.nodes.look(self.clock.now());
+            self.nodes.poll(self.clock.now());
         }
         if let Some(alarm) = other_clusters::too_small(self.nodes.all(), &given) {
             return Err(ClusterError::UncertainCluster { why: alarm.text });

@@ -15,15 +15,15 @@ fn find_pair(
     other: &MemberState,
     test: fn(RevisionSample, RevisionSample) -> bool,
 ) -> Option<(RevisionSample, RevisionSample)> {
-    one.revisions.iter().find_map(|own| Some((*own, *other.revisions.iter().find(|theirs| test(*own, **theirs))?)))
+    one.revisions.iter().find_map(|ours| Some((*ours, *other.revisions.iter().find(|theirs| test(*ours, **theirs))?)))
 }
 
 pub(super) fn alarms(states: &[Arc<MemberState>], voters: &[NodeId]) -> Vec<Alarm> {
     let mut evidence = BTreeMap::new();
     for one in states {
         for other in states.iter().filter(|other| other.id != one.id) {
-            if let Some((own, theirs)) = find_pair(one, other, RevisionSample::contradicts) {
-                evidence.insert((one.id, other.id), format!("{} has {own}, but {} has {theirs}", one.id, other.id));
+            if let Some((ours, theirs)) = find_pair(one, other, RevisionSample::contradicts) {
+                evidence.insert((one.id, other.id), format!("{} has {ours}, but {} has {theirs}", one.id, other.id));
             }
         }
     }
@@ -53,8 +53,8 @@ pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>])
             states.iter().all(|other| find_pair(one, other, RevisionSample::confirms).is_some())
         };
         let are_equal = states.len() == view.nodes.len() && states.iter().any(all_agree_with);
-        let why = if are_equal { "revisions are equal, which does not prove equal data" } else { NOT_COMPARED };
-        SafetyVerdict::Unknown { reason: why.to_owned() }
+        let reason = if are_equal { "revisions are equal, which does not prove equal data" } else { NOT_COMPARED };
+        SafetyVerdict::Unknown { reason: reason.to_owned() }
     } else {
         return;
     };

@@ -7,13 +7,13 @@ use crate::model::{Alarm, AlarmKind, Cause, ConnectFailure, EngineInfo, NodeView
 /// Annotates an unreachable member with its peers' reports about it, and with whether the console
 /// should be able to reach it at all.
 pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed: &[String]) {
-    let (RunState::Unreachable { why, .. }, Some(reach), Some(_)) =
+    let (RunState::Unreachable { why: reason, .. }, Some(reach), Some(_)) =
         (&mut member.run_state, &mut member.reach, &member.label)
     else {
         return;
     };
     let live = || open.iter().filter(|node| node.is_live());
-    reach.indirect.peers = live().filter_map(|node| node.sighting.state.as_ref()?.contact_with(member.id)).min();
+    reach.indirect.peers = live().filter_map(|node| node.snapshot.state.as_ref()?.contact_with(member.id)).min();
 
     let discovery_works = open.iter().any(|node| node.polled().is_some() && !listed.contains(&node.address));
     let is_expected = listed.contains(&reach.address) || (discovery_works && !reach.address.is_empty());
@@ -22,7 +22,7 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
 
     let is_guess = live().filter_map(Node::polled).any(|polled| polled.guessed.contains(&member.id));
     if is_guess && reach.indirect.is_out_of_reach {
-        *why = format!("its API is not reachable from here ({why} at a guessed address)");
+        *reason = format!("its API is not reachable from here ({reason} at a guessed address)");
         reach.failure = None;
     }
 }
@@ -37,11 +37,13 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
     if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
         return Vec::new();
     }
-    let any_member = open.iter().find_map(|node| Some(node.sighting.identity.as_ref()?.node));
-    let reported = |endpoint: &Node| match &endpoint.sighting.connection {
-        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why, .. } if cause.can_disable() => {
+    let any_member = open.iter().find_map(|node| Some(node.snapshot.identity.as_ref()?.node));
+    let reported = |endpoint: &Node| match &endpoint.snapshot.connection {
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why: reason, .. }
+            if cause.can_disable() =>
+        {
             let kind = AlarmKind::Endpoint { address: endpoint.address.clone(), cause: *cause };
-            Some(Alarm::of_kind(any_member?, kind, format!("{}: {why}", endpoint.address)))
+            Some(Alarm::of_kind(any_member?, kind, format!("{}: {reason}", endpoint.address)))
         }
         _ => None,
     };
@@ -59,7 +61,7 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
     }
     let all_respond =
         leader.members().all(|member| open.iter().any(|node| node.is_live() && node.id() == Some(member.id)));
-    let (cause, text) = match &endpoint.sighting.connection {
+    let (cause, text) = match &endpoint.snapshot.connection {
         // It is normal for a server not to run Raft, or to have no replica of this group.
         ConnectionState::Lost {
             failure: Some(ConnectFailure::Reported(Cause::ReplicaStopped | Cause::NoRaft)),
@@ -67,15 +69,15 @@ fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -
         } => return None,
         // A reply without a term has no member ID either, so wait for the next poll to identify the
         // server.
-        ConnectionState::Live if endpoint.sighting.report()?.term.is_none() => return None,
+        ConnectionState::Live if endpoint.snapshot.report()?.term.is_none() => return None,
         ConnectionState::Live => {
             (Cause::NotMember, format!("{} at {address} is running, but is not a member", endpoint.id()?))
         }
-        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why, .. } => {
-            (*cause, format!("{address}: {why}"))
+        ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), why: reason, .. } => {
+            (*cause, format!("{address}: {reason}"))
         }
-        ConnectionState::Lost { why, .. } if all_respond => {
-            (Cause::Dropped, format!("{address} is not a member, and does not respond ({why})"))
+        ConnectionState::Lost { why: reason, .. } if all_respond => {
+            (Cause::Dropped, format!("{address} is not a member, and does not respond ({reason})"))
         }
         ConnectionState::Lost { .. } | ConnectionState::Connecting => return None,
     };

@@ -101,47 +101,47 @@ impl Responder {
 impl Hub {
     pub(super) fn on_event(&mut self, event: ClusterEvent) {
         self.safety.record_event(&event);
-        let ClusterEvent { at_us, mut what, .. } = event;
+        let ClusterEvent { at_us, what: mut kind, .. } = event;
         let masks = self.masks_values();
         let commands = self.commands();
-        if let ClusterEventKind::Applied { index, after, command, .. } = &mut what {
+        if let ClusterEventKind::Applied { index, after, command, .. } = &mut kind {
             // Skip commands that another node has already reported.
             if *index <= self.events.last_applied {
                 return;
             }
-            let told = std::mem::replace(&mut self.events.last_applied, *index);
-            if told > Index::ZERO {
+            let previous = std::mem::replace(&mut self.events.last_applied, *index);
+            if previous > Index::ZERO {
                 // Count the commands that were applied while no node was reporting to the console.
-                self.events.record_missed(after.0.saturating_sub(told.0));
+                self.events.record_missed(after.0.saturating_sub(previous.0));
             }
             if masks {
                 // Mask values at the source, so that no screen or log can leak them.
                 *command = commands.mask_values(command);
             }
         }
-        self.tell_at(at_us, what);
+        self.emit_at(at_us, kind);
     }
 
-    pub(super) fn tell(&mut self, what: ClusterEventKind) {
-        self.tell_at(self.clock.cluster_now().0, what);
+    pub(super) fn emit(&mut self, kind: ClusterEventKind) {
+        self.emit_at(self.clock.cluster_now().0, kind);
     }
 
     /// Emits an event with the forecast for an operation, or with whether the forecast was right.
-    pub(super) fn tell_forecast(&mut self, past: &PastForecast) {
+    pub(super) fn emit_forecast(&mut self, past: &PastForecast) {
         let was_right = match past.judged {
             Some(Judgement::Right { .. }) => Some(true),
             Some(Judgement::Wrong { .. }) => Some(false),
             Some(Judgement::Undecided(_)) | None => None,
         };
-        self.tell(ClusterEventKind::Forecast { what: insight::judged(past), was_right });
+        self.emit(ClusterEventKind::Forecast { what: insight::judged(past), was_right });
     }
 
-    pub(super) fn tell_at(&mut self, at_us: u64, what: ClusterEventKind) {
+    pub(super) fn emit_at(&mut self, at_us: u64, kind: ClusterEventKind) {
         self.events.last_number += 1;
         self.busy_at = self.clock.now();
-        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, what });
+        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, what: kind });
         self.publisher.record_event(&event);
-        self.note_first(&event);
+        self.record_early_event(&event);
         self.events.send_event(event);
     }
 
@@ -157,7 +157,7 @@ impl Hub {
                 before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
             if changed && !self.ended {
                 self.events.run_states.insert(node.id, node.run_state.clone());
-                self.tell(ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
+                self.emit(ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
             }
         }
     }

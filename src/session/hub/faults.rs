@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::requests::Ask;
+use super::requests::AddressedRequest;
 use crate::model::exchange::Fault;
 use crate::model::request::ControlRequest;
 use crate::model::{ActiveFault, ClockRate, LinkRule, LinkState, Links, Operation, Target, grammar};
@@ -25,27 +25,27 @@ use crate::transport::faults::Rules;
 pub(super) const RENEWED_LEASE: Duration = Duration::from_mins(1);
 
 /// The delay before a fault is resent to a node that did not accept it.
-const AGAIN_AFTER: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// If a node does not report a fault this long after accepting it, the fault is assumed to be
 /// healed.
-const REPORTED_WITHIN: Duration = Duration::from_secs(2);
+const REPORT_GRACE: Duration = Duration::from_secs(2);
 
 /// The maximum number of link rules that are listed in a fault's description.
 const RULES_NAMED_MAX: usize = 4;
 
 /// The state of a fault's lease on one node.
 #[derive(Clone, Copy, Debug)]
-struct Placed {
+struct Lease {
     epoch: Epoch,
     at: Instant,
     until: Instant,
-    taken: bool,
+    is_accepted: bool,
 }
 
 /// A fault that this session has injected.
 #[derive(Clone, Debug)]
-pub(super) struct OwnFault {
+pub(super) struct InjectedFault {
     number: u64,
     text: String,
     /// The fault's link rules, each for one directed link.
@@ -57,9 +57,9 @@ pub(super) struct OwnFault {
     pub(super) nodes: BTreeSet<NodeId>,
     /// The time at which the fault expires, or `None` if it lasts until healed.
     until: Option<Instant>,
-    placed: BTreeMap<NodeId, Placed>,
+    placed: BTreeMap<NodeId, Lease>,
     /// Whether some nodes have yet to answer the initial request to install the fault.
-    pub(super) settling: bool,
+    pub(super) is_installing: bool,
 }
 
 /// The effects of a fault.
@@ -77,14 +77,14 @@ pub(super) struct FaultSpec {
 
 /// The requests that update the nodes after faults have been modified.
 #[derive(Clone, Debug)]
-pub(super) struct Changed {
+pub(super) struct FaultUpdates {
     /// The faults to remove, as pairs of node and fault number.
     pub(super) heal: Vec<(NodeId, u64)>,
     /// The modified faults to reinstall on each node.
-    pub(super) put: Vec<(NodeId, Fault)>,
+    pub(super) install: Vec<(NodeId, Fault)>,
 }
 
-impl OwnFault {
+impl InjectedFault {
     fn lease(&self, now: Instant) -> Duration {
         self.until.map_or(RENEWED_LEASE, |until| until.saturating_duration_since(now))
     }
@@ -103,34 +103,34 @@ impl OwnFault {
     }
 
     /// Records that the fault was sent to a node, and whether the node has accepted it.
-    pub(super) fn place(&mut self, node: NodeId, epoch: Epoch, taken: bool, now: Instant) {
-        self.placed.insert(node, Placed { epoch, at: now, until: now + self.lease(now), taken });
+    pub(super) fn record_lease(&mut self, node: NodeId, epoch: Epoch, is_accepted: bool, now: Instant) {
+        self.placed.insert(node, Lease { epoch, at: now, until: now + self.lease(now), is_accepted });
     }
 
     /// Returns whether the fault must be installed or renewed on this incarnation of a node.
     fn is_due(&self, node: NodeId, epoch: Epoch, now: Instant) -> bool {
         let Some(placed) = self.placed.get(&node).filter(|placed| placed.epoch == epoch) else { return true };
-        if !placed.taken {
-            return now.saturating_duration_since(placed.at) >= AGAIN_AFTER;
+        if !placed.is_accepted {
+            return now.saturating_duration_since(placed.at) >= RETRY_DELAY;
         }
         self.until.is_none() && placed.until.saturating_duration_since(now) < RENEWED_LEASE / 2
     }
 
     fn is_noop(&self) -> bool {
-        let is_of_node = self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
-        self.links.is_empty() && !is_of_node || self.nodes.is_empty()
+        let affects_node = self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
+        (self.links.is_empty() && !affects_node) || self.nodes.is_empty()
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct OwnFaults {
+pub(super) struct InjectedFaults {
     last_number: u64,
-    all: Vec<OwnFault>,
+    all: Vec<InjectedFault>,
     /// The time at which the nodes last confirmed that a fault was healed.
     healed_at: Option<Instant>,
 }
 
-impl OwnFaults {
+impl InjectedFaults {
     pub(super) const fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
@@ -152,20 +152,20 @@ impl OwnFaults {
     }
 
     /// Forgets the given faults, and returns the requests that heal them on the nodes.
-    pub(super) fn remove(&mut self, numbers: &[u64]) -> Vec<Ask> {
-        let mut asks = Vec::new();
+    pub(super) fn remove(&mut self, numbers: &[u64]) -> Vec<AddressedRequest> {
+        let mut requests = Vec::new();
         for fault in self.all.extract_if(.., |fault| numbers.contains(&fault.number)) {
             let request = ControlRequest::HealFault { fault: fault.number };
-            asks.extend(fault.nodes.iter().map(|node| (*node, request.clone(), None)));
+            requests.extend(fault.nodes.iter().map(|node| (*node, request.clone(), None)));
         }
-        asks
+        requests
     }
 
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.last_number += 1;
         let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, nodes } = spec;
-        self.all.push(OwnFault {
+        self.all.push(InjectedFault {
             number: self.last_number,
             text,
             links,
@@ -175,17 +175,17 @@ impl OwnFaults {
             nodes,
             until: ttl.map(|ttl| now + ttl),
             placed: BTreeMap::new(),
-            settling: true,
+            is_installing: true,
         });
         self.last_number
     }
 
     /// Returns whether any of the session's faults contains this link rule.
-    pub(super) fn want(&self, link: &LinkState) -> bool {
+    pub(super) fn contains_rule(&self, link: &LinkState) -> bool {
         self.all.iter().any(|fault| fault.links.contains(&(link.links, link.rule)))
     }
 
-    pub(super) fn get(&mut self, number: u64) -> Option<&mut OwnFault> {
+    pub(super) fn get(&mut self, number: u64) -> Option<&mut InjectedFault> {
         self.all.iter_mut().find(|fault| fault.number == number)
     }
 
@@ -195,27 +195,27 @@ impl OwnFaults {
         self.all.retain(|fault| {
             let healed = fault.placed.iter().any(|(node, placed)| {
                 let waited = now.saturating_duration_since(placed.at);
-                let settled = placed.taken && waited > REPORTED_WITHIN && placed.until > now;
+                let settled = placed.is_accepted && waited > REPORT_GRACE && placed.until > now;
                 let reported = |state: &MemberState| {
                     state.report.as_ref().map(|report| report.epoch) != Some(placed.epoch)
                         || state.faults.iter().any(|one| (one.session, one.number) == (session, fault.number))
                 };
                 settled && states.get(node).is_some_and(|state| !reported(state))
             });
-            fault.settling || !healed
+            fault.is_installing || !healed
         });
     }
 
     /// Returns the faults that must now be installed or renewed on the connected nodes.
-    pub(super) fn due(&mut self, live: &BTreeMap<NodeId, Epoch>, now: Instant) -> Vec<(NodeId, Fault)> {
+    pub(super) fn take_due(&mut self, live: &BTreeMap<NodeId, Epoch>, now: Instant) -> Vec<(NodeId, Fault)> {
         let mut due = Vec::new();
-        for fault in self.all.iter_mut().filter(|fault| !fault.settling) {
+        for fault in self.all.iter_mut().filter(|fault| !fault.is_installing) {
             let nodes: Vec<_> = live.iter().filter(|(node, _)| fault.nodes.contains(node)).collect();
             for (node, epoch) in nodes {
                 if fault.is_due(*node, *epoch, now) {
                     // Record the attempt, so that the fault is not resent before the node can
                     // reply.
-                    fault.place(*node, *epoch, false, now);
+                    fault.record_lease(*node, *epoch, false, now);
                     due.push((*node, fault.request(now)));
                 }
             }
@@ -225,19 +225,19 @@ impl OwnFaults {
 
     /// Schedules the faults of resumed nodes for reinstallation, because leases can expire during a
     /// pause.
-    pub(super) fn put_again(&mut self, stood_still: impl Fn(NodeId) -> bool) {
+    pub(super) fn schedule_reinstall(&mut self, was_paused: impl Fn(NodeId) -> bool) {
         for fault in &mut self.all {
-            fault.placed.retain(|node, _| !stood_still(*node));
+            fault.placed.retain(|node, _| !was_paused(*node));
         }
     }
 
     /// Removes the link rules that match a predicate from all faults other than `except`.
-    pub(super) fn thin_links(
+    pub(super) fn remove_link_rules(
         &mut self,
         except: Option<u64>,
         now: Instant,
         ends: impl Fn(NodeId, NodeId, LinkRule) -> bool,
-    ) -> Changed {
+    ) -> FaultUpdates {
         self.change(except, now, |fault| {
             let before = fault.links.len();
             fault.links.retain(|(links, rule)| match links {
@@ -247,48 +247,58 @@ impl OwnFaults {
             });
             if fault.links.len() < before {
                 fault.text = describe_links(&fault.links);
-                fault.nodes = touched(&fault.links);
+                fault.nodes = affected_nodes(&fault.links);
             }
         })
     }
 
     /// Removes the disk delays of `nodes` from all faults other than `except`.
-    pub(super) fn thin_disks(&mut self, except: Option<u64>, nodes: &BTreeSet<NodeId>, now: Instant) -> Changed {
+    pub(super) fn remove_disk_delays(
+        &mut self,
+        except: Option<u64>,
+        nodes: &BTreeSet<NodeId>,
+        now: Instant,
+    ) -> FaultUpdates {
         self.change(except, now, |fault| {
             let Some(delay_us) = fault.disk_delay_us else { return };
             if !fault.nodes.is_disjoint(nodes) {
                 fault.nodes.retain(|node| !nodes.contains(node));
-                fault.text = each(&fault.nodes, |node| Operation::SlowDisk { node, delay_us });
+                fault.text = format_per_node(&fault.nodes, |node| Operation::SlowDisk { node, delay_us });
             }
         })
     }
 
     /// Removes the clock skews of `nodes` from all faults other than `except`.
-    pub(super) fn thin_clocks(&mut self, except: Option<u64>, nodes: &BTreeSet<NodeId>, now: Instant) -> Changed {
+    pub(super) fn remove_clock_skews(
+        &mut self,
+        except: Option<u64>,
+        nodes: &BTreeSet<NodeId>,
+        now: Instant,
+    ) -> FaultUpdates {
         self.change(except, now, |fault| {
             let Some(rate) = fault.clock_rate else { return };
             if !fault.nodes.is_disjoint(nodes) {
                 fault.nodes.retain(|node| !nodes.contains(node));
-                fault.text = each(&fault.nodes, |node| Operation::SkewClock { node, rate });
+                fault.text = format_per_node(&fault.nodes, |node| Operation::SkewClock { node, rate });
             }
         })
     }
 
     /// Forgets older faults that are identical to fault `number`, and returns the leases to remove
     /// from the nodes.
-    pub(super) fn drop_twins(&mut self, number: u64) -> Vec<(NodeId, u64)> {
+    pub(super) fn remove_duplicates(&mut self, number: u64) -> Vec<(NodeId, u64)> {
         let Some(newest) = self.get(number).cloned() else { return Vec::new() };
-        let same = |fault: &mut OwnFault| {
+        let same = |fault: &mut InjectedFault| {
             fault.number != number
                 && (&fault.links, fault.disk_delay_us, fault.disk_full, fault.clock_rate, &fault.nodes)
                     == (&newest.links, newest.disk_delay_us, newest.disk_full, newest.clock_rate, &newest.nodes)
         };
-        let twins: Vec<_> = self.all.extract_if(.., same).collect();
-        twins.iter().flat_map(|fault| fault.nodes.iter().map(|node| (*node, fault.number))).collect()
+        let duplicates: Vec<_> = self.all.extract_if(.., same).collect();
+        duplicates.iter().flat_map(|fault| fault.nodes.iter().map(|node| (*node, fault.number))).collect()
     }
 
-    fn change(&mut self, except: Option<u64>, now: Instant, change: impl Fn(&mut OwnFault)) -> Changed {
-        let mut changed = Changed { heal: Vec::new(), put: Vec::new() };
+    fn change(&mut self, except: Option<u64>, now: Instant, change: impl Fn(&mut InjectedFault)) -> FaultUpdates {
+        let mut changed = FaultUpdates { heal: Vec::new(), install: Vec::new() };
         for fault in self.all.iter_mut().filter(|fault| Some(fault.number) != except) {
             let nodes = fault.nodes.clone();
             let text = fault.text.clone();
@@ -298,7 +308,7 @@ impl OwnFaults {
             }
             let left = if fault.is_noop() { BTreeSet::new() } else { fault.nodes.clone() };
             changed.heal.extend(nodes.difference(&left).map(|node| (*node, fault.number)));
-            changed.put.extend(left.iter().map(|node| (*node, fault.request(now))));
+            changed.install.extend(left.iter().map(|node| (*node, fault.request(now))));
         }
         self.all.retain(|fault| !fault.is_noop());
         changed
@@ -306,7 +316,10 @@ impl OwnFaults {
 }
 
 /// Formats an operation once for each node, in command syntax.
-pub(super) fn each<'a>(nodes: impl IntoIterator<Item = &'a NodeId>, operation: impl Fn(Target) -> Operation) -> String {
+pub(super) fn format_per_node<'a>(
+    nodes: impl IntoIterator<Item = &'a NodeId>,
+    operation: impl Fn(Target) -> Operation,
+) -> String {
     let one = |node: &NodeId| grammar::print(&operation(Target::Node(*node)));
     nodes.into_iter().map(one).collect::<Vec<_>>().join("; ")
 }
@@ -323,15 +336,15 @@ fn describe_links(rules: &[(Links, LinkRule)]) -> String {
         }
     }
     let one = |(links, rule): &(Links, LinkRule)| grammar::print(&Operation::Link { links: *links, rule: *rule });
-    let mut words: Vec<_> = named.iter().take(RULES_NAMED_MAX).map(one).collect();
+    let mut parts: Vec<_> = named.iter().take(RULES_NAMED_MAX).map(one).collect();
     if named.len() > RULES_NAMED_MAX {
-        words.push(format!("{} more", named.len() - RULES_NAMED_MAX));
+        parts.push(format!("{} more", named.len() - RULES_NAMED_MAX));
     }
-    words.join("; ")
+    parts.join("; ")
 }
 
 /// Returns whether two rules are of the same kind, so that one replaces the other on a link.
-pub(super) fn is_same_sort(one: LinkRule, other: LinkRule) -> bool {
+pub(super) fn is_same_kind(one: LinkRule, other: LinkRule) -> bool {
     match (one, other) {
         (LinkRule::Cut { kind }, LinkRule::Cut { kind: of }) => kind == of,
         _ => std::mem::discriminant(&one) == std::mem::discriminant(&other),
@@ -339,7 +352,7 @@ pub(super) fn is_same_sort(one: LinkRule, other: LinkRule) -> bool {
 }
 
 /// Expands link rules into one rule per directed link between the members.
-pub(super) fn single_links(members: &[NodeId], rules: &[(Links, LinkRule)]) -> Vec<(Links, LinkRule)> {
+pub(super) fn directed_links(members: &[NodeId], rules: &[(Links, LinkRule)]) -> Vec<(Links, LinkRule)> {
     let mut all = Rules::new(members.iter().copied(), 0);
     for (links, rule) in rules {
         all.set(*links, *rule);
@@ -348,7 +361,7 @@ pub(super) fn single_links(members: &[NodeId], rules: &[(Links, LinkRule)]) -> V
 }
 
 /// Returns the nodes at either end of the given links.
-pub(super) fn touched(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
+pub(super) fn affected_nodes(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
     let ends = |(links, _): &(Links, LinkRule)| match links {
         Links::One { from, to } => vec![*from, *to],
         Links::Between(one, other) => vec![*one, *other],
@@ -360,14 +373,14 @@ pub(super) fn touched(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
 
 /// The faults that the nodes report, deduplicated for display.
 #[derive(Debug, Default)]
-pub(super) struct Reported {
+pub(super) struct ReportedFaults {
     /// Maps each fault's `(session, number)` to its display number and the time it was first seen.
     seen: BTreeMap<(u128, u64), (u64, u64)>,
     last_number: u64,
     active: Vec<ActiveFault>,
 }
 
-impl Reported {
+impl ReportedFaults {
     pub(super) fn active(&self) -> &[ActiveFault] {
         &self.active
     }
@@ -410,9 +423,9 @@ impl Reported {
             list.iter().any(|one| (one.number, &one.text) == (fault.number, &fault.text))
         };
         let old = std::mem::replace(&mut self.active, faults.clone());
-        let went = old.iter().filter(|fault| !has(&faults, fault)).map(|fault| format!("healed: {}", fault.text));
-        let came = faults.iter().filter(|fault| !has(&old, fault)).map(|fault| fault.text.clone());
-        let told = went.chain(came).collect();
-        (faults, told)
+        let healed = old.iter().filter(|fault| !has(&faults, fault)).map(|fault| format!("healed: {}", fault.text));
+        let added = faults.iter().filter(|fault| !has(&old, fault)).map(|fault| fault.text.clone());
+        let messages = healed.chain(added).collect();
+        (faults, messages)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
-use super::{Hub, VIEW_EVERY, VIEW_WHEN_ASKED};
+use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
 use crate::insight;
 use crate::model::Request;
 use crate::transport::net::BoxFuture;
@@ -17,81 +17,85 @@ use crate::transport::net::BoxFuture;
 /// A cluster is considered idle after this long without events or operations.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
 /// The interval between views of an idle cluster, in microseconds.
-const VIEW_EVERY_US: u64 = 1_000_000;
+const IDLE_VIEW_INTERVAL_US: u64 = 1_000_000;
 /// The interval at which idle nodes report their state without being polled.
-const UNASKED_EVERY: Duration = Duration::from_secs(5);
+const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait for the nodes' states after polling them.
-const STATES_WITHIN: Duration = Duration::from_millis(500);
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval between checks for the requested node states.
-const LOOK_EVERY: Duration = Duration::from_millis(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(3);
 /// The interval between views of a quiet slow-motion cluster, whose timers and heartbeats are still
 /// animated.
-const QUIET_DEMO_EVERY: Duration = Duration::from_millis(200);
+const QUIET_DEMO_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Hub {
     /// Returns the time until the next view while the cluster is not idle.
     pub(super) fn view_interval(&self) -> Duration {
         if self.pending.is_urgent() {
-            return VIEW_WHEN_ASKED;
+            return URGENT_VIEW_INTERVAL;
         }
         let view = self.publisher.latest();
         let is_quiet = view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && insight::is_quiet(&view);
-        if is_quiet { QUIET_DEMO_EVERY } else { VIEW_EVERY }
+        if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
     }
 
     /// If the cluster is idle, returns a future for each node that resolves on new activity.
-    fn news_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
+    fn wakeups_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
         let is_busy = self.pending.prevents_idle() || self.continuations.has_in_flight();
         if is_busy || !self.spec.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
             return None;
         }
-        let news: Vec<_> = self.nodes.all().iter().map(|node| node.handle.news()).collect::<Option<_>>()?;
-        if news.is_empty() || !insight::is_idle(&self.publisher.latest()) {
+        let changed: Vec<_> = self.nodes.all().iter().map(|node| node.handle.changed()).collect::<Option<_>>()?;
+        if changed.is_empty() || !insight::is_idle(&self.publisher.latest()) {
             self.busy_at = self.clock.now();
             return None;
         }
-        Some(news)
+        Some(changed)
     }
 
     /// Publishes one view per second while the cluster is idle. Returns the request that ended the
     /// idle period, if any.
-    pub(super) async fn idle(&mut self, asked: &mut mpsc::Receiver<Request>) -> Option<Request> {
+    pub(super) async fn idle(&mut self, receiver: &mut mpsc::Receiver<Request>) -> Option<Request> {
         let mut request = None;
-        while let Some(news) = self.news_if_idle() {
-            self.nodes.report_every(UNASKED_EVERY);
-            let next_second = Duration::from_micros(VIEW_EVERY_US - self.clock.cluster_now().0 % VIEW_EVERY_US);
+        while let Some(changed) = self.wakeups_if_idle() {
+            self.nodes.set_report_interval(IDLE_REPORT_INTERVAL);
+            let next_second =
+                Duration::from_micros(IDLE_VIEW_INTERVAL_US - self.clock.cluster_now().0 % IDLE_VIEW_INTERVAL_US);
             tokio::select! {
                 biased;
-                next = asked.recv() => (request, self.busy_at) = (next, self.clock.now()),
-                _ = select_all(news) => self.busy_at = self.clock.now(),
+                next = receiver.recv() => {
+                    request = next;
+                    self.busy_at = self.clock.now();
+                }
+                _ = select_all(changed) => self.busy_at = self.clock.now(),
                 () = self.clock.sleep_until(self.clock.now() + next_second) => {}
             }
             self.refresh().await;
             self.on_tick();
         }
-        self.nodes.report_every(VIEW_EVERY);
+        self.nodes.set_report_interval(VIEW_INTERVAL);
         request
     }
 
     /// Asks all nodes for their states, and waits for them.
     async fn refresh(&mut self) {
-        self.nodes.look(self.clock.now());
+        self.nodes.poll(self.clock.now());
         let nodes = self.nodes.all();
-        let round_trip_us = nodes.iter().filter_map(|node| node.sighting.round_trip_us).max().unwrap_or(0);
-        let until = self.clock.now() + STATES_WITHIN;
-        let mut look_at = until.min(self.clock.now() + Duration::from_micros(round_trip_us));
+        let round_trip_us = nodes.iter().filter_map(|node| node.snapshot.round_trip_us).max().unwrap_or(0);
+        let until = self.clock.now() + REFRESH_TIMEOUT;
+        let mut poll_at = until.min(self.clock.now() + Duration::from_micros(round_trip_us));
         for node in nodes {
             node.handle.refresh();
         }
         let is_missing = |node: &super::nodes::Node| {
-            let before = &node.sighting;
-            let now = node.handle.sighting();
+            let before = &node.snapshot;
+            let now = node.handle.snapshot();
             let is_old = before.state.as_ref().map(Arc::as_ptr) == now.state.as_ref().map(Arc::as_ptr);
             is_old && node.is_live() && now.connection == before.connection
         };
         while self.clock.now() < until && nodes.iter().any(is_missing) {
-            look_at += LOOK_EVERY;
-            self.clock.sleep_until(look_at).await;
+            poll_at += POLL_INTERVAL;
+            self.clock.sleep_until(poll_at).await;
         }
     }
 }

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::faults::{Changed, FaultSpec, each, is_same_sort, single_links, touched};
-use super::operations::{Begun, Progress};
-use super::requests::{Answers, Ask, refusals, together};
-use super::targets::Sides;
-use super::{ANSWER_WITHIN, FaultsLast, Hub};
+use super::faults::{FaultSpec, FaultUpdates, affected_nodes, directed_links, format_per_node, is_same_kind};
+use super::operations::{Progress, StartResult};
+use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
+use super::targets::PartitionGroups;
+use super::{FaultsLast, Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::NodeReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -19,7 +19,7 @@ use crate::model::{
     STALLED_US, StoredFile, Target, grammar, impact,
 };
 use crate::raft::{NodeId, format_node_ids};
-use crate::session::member::{Answered, MemberState};
+use crate::session::member::{MemberState, ReplyResult};
 use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
 use crate::util::units::exact_duration;
@@ -38,42 +38,42 @@ struct NewFault {
     /// The nodes as the user specified them.
     target: Target,
     /// Whether the fault replaces all existing link cuts.
-    ends_cuts: bool,
+    replaces_cuts: bool,
     done: String,
 }
 
 /// Returns whether a node refused a fault because it has not received `Arm` yet. A local node that
 /// has just started will shortly receive both.
-const fn is_early((_, answer): &(NodeId, Answered)) -> bool {
+const fn is_not_armed((_, answer): &(NodeId, ReplyResult)) -> bool {
     matches!(answer, Ok(NodeReply::Refused { code: RefusalCode::NotArmed, .. }))
 }
 
 impl Hub {
     /// Renews the session's faults, and installs them on nodes that lack them.
-    pub(super) fn keep_faults(&mut self) {
-        if self.own.is_empty() {
+    pub(super) fn renew_faults(&mut self) {
+        if self.faults.is_empty() {
             return;
         }
         let now = self.clock.now();
         let mut live = BTreeMap::new();
         let mut states = BTreeMap::new();
         for node in self.nodes.ids() {
-            if let Some(epoch) = self.nodes.greeted(node) {
+            if let Some(epoch) = self.nodes.epoch(node) {
                 live.insert(node, epoch);
-                let state = self.nodes.live(node).and_then(|node| node.sighting.state.clone());
+                let state = self.nodes.live(node).and_then(|node| node.snapshot.state.clone());
                 states.extend(state.map(|state| (node, state)));
             }
         }
-        self.own.forget_healed(self.spec.session, &states, now);
-        for (node, fault) in self.own.due(&live, now) {
+        self.faults.forget_healed(self.spec.session, &states, now);
+        for (node, fault) in self.faults.take_due(&live, now) {
             let number = fault.number;
             let Some(epoch) = live.get(&node).copied() else { continue };
-            let asked = self.ask_nodes(vec![(node, ControlRequest::Fault(fault), None)], ANSWER_WITHIN);
-            self.later(asked, move |hub, answers| {
-                let taken = refusals(&answers).is_empty();
+            let sent = self.send_all(vec![(node, ControlRequest::Fault(fault), None)], REQUEST_TIMEOUT);
+            self.spawn_then(sent, move |hub, replies| {
+                let is_accepted = refusals(&replies).is_empty();
                 let now = hub.clock.now();
-                if let Some(fault) = hub.own.get(number) {
-                    fault.place(node, epoch, taken, now);
+                if let Some(fault) = hub.faults.get(number) {
+                    fault.record_lease(node, epoch, is_accepted, now);
                 }
             });
         }
@@ -84,12 +84,12 @@ impl Hub {
     /// In a cluster that the console started, only this session adds rules. Rules that the session
     /// has healed are therefore filtered out of stale reports.
     pub(super) fn links(&self, states: &[Arc<MemberState>]) -> Vec<LinkState> {
-        let healed_at = self.own.healed_at().filter(|_| self.capabilities.is_own);
+        let healed_at = self.faults.healed_at().filter(|_| self.capabilities.is_own);
         let mut links = Vec::new();
         for state in states {
             let is_current = healed_at.is_none_or(|at| self.nodes.is_current(state.id, at));
             for link in &state.links {
-                if (is_current || self.own.want(link)) && !links.contains(link) {
+                if (is_current || self.faults.contains_rule(link)) && !links.contains(link) {
                     links.push(*link);
                 }
             }
@@ -99,63 +99,64 @@ impl Hub {
 
     /// Publishes a new view after the nodes have confirmed that a fault is healed.
     fn publish_healed(&mut self) {
-        self.own.record_heal(self.clock.now());
+        self.faults.record_heal(self.clock.now());
         self.publish();
     }
 
-    pub(super) fn isolate(&mut self, id: OperationId, target: Target) -> Begun {
+    pub(super) fn isolate(&mut self, id: OperationId, target: Target) -> StartResult {
         let nodes = self.members().targets(target)?;
         let links: Vec<_> = nodes.iter().map(|node| (Links::Of(*node), CUT)).collect();
-        let text = each(&nodes, Operation::Isolate);
+        let text = format_per_node(&nodes, Operation::Isolate);
         let done = format!("{} is cut off from all other nodes", format_node_ids(&nodes));
-        self.put_links(id, &links, text, target, false, done)
+        self.inject_link_rules(id, &links, text, target, false, done)
     }
 
-    pub(super) fn partition(&mut self, id: OperationId, groups: &[Vec<NodeId>]) -> Begun {
+    pub(super) fn partition(&mut self, id: OperationId, groups: &[Vec<NodeId>]) -> StartResult {
         let members = self.members();
-        let Sides { groups: sides, summary } = members.sides(groups)?;
+        let PartitionGroups { groups: sides, summary } = members.partition(groups)?;
         let mut rules = Rules::new(members.ids().iter().copied(), 0);
         rules.partition(&sides);
         let text = grammar::print(&Operation::Partition(groups.to_vec()));
-        self.put_links(id, &rules.list().collect::<Vec<_>>(), text, Target::All, true, summary)
+        self.inject_link_rules(id, &rules.list().collect::<Vec<_>>(), text, Target::All, true, summary)
     }
 
-    pub(super) fn set_link(&mut self, id: OperationId, links: Links, rule: LinkRule) -> Begun {
-        self.members().known_links(links)?;
+    pub(super) fn set_link(&mut self, id: OperationId, links: Links, rule: LinkRule) -> StartResult {
+        self.members().check_links(links)?;
         if rule.is_noop() {
             let now = self.clock.now();
-            let changed =
-                self.own.thin_links(None, now, |from, to, had| links.covers(from, to) && is_same_sort(had, rule));
-            let there = {
+            let changed = self.faults.remove_link_rules(None, now, |from, to, existing| {
+                links.covers(from, to) && is_same_kind(existing, rule)
+            });
+            let is_active = {
                 let view = self.publisher.latest();
                 let ids: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
-                let is_there = |from, to| view.rules_on(from, to).any(|had| is_same_sort(had, rule));
-                ids.iter().any(|from| ids.iter().any(|to| links.covers(*from, *to) && is_there(*from, *to)))
+                let has_rule = |from, to| view.rules_on(from, to).any(|existing| is_same_kind(existing, rule));
+                ids.iter().any(|from| ids.iter().any(|to| links.covers(*from, *to) && has_rule(*from, *to)))
             };
-            let done = format!("removed the {} on {links}", what_it_does(rule));
-            return self.end_own(id, changed, there, &Operation::HealLinks(links), done);
+            let done = format!("removed the {} on {links}", effect_name(rule));
+            return self.remove_injected(id, changed, is_active, &Operation::HealLinks(links), done);
         }
         let text = grammar::print(&Operation::Link { links, rule });
         let done = format!("{text} is active");
-        self.put_links(id, &[(links, rule)], text, Target::All, false, done)
+        self.inject_link_rules(id, &[(links, rule)], text, Target::All, false, done)
     }
 
-    fn put_links(
+    fn inject_link_rules(
         &mut self,
         id: OperationId,
         links: &[(Links, LinkRule)],
         text: String,
         target: Target,
-        ends_cuts: bool,
+        replaces_cuts: bool,
         done: String,
-    ) -> Begun {
-        let links = single_links(self.members().ids(), links);
-        let nodes = touched(&links);
+    ) -> StartResult {
+        let links = directed_links(self.members().ids(), links);
+        let nodes = affected_nodes(&links);
         let spec = FaultSpec { text, links, nodes, ..FaultSpec::default() };
-        self.put(id, NewFault { spec, target, ends_cuts, done })
+        self.inject(id, NewFault { spec, target, replaces_cuts, done })
     }
 
-    pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay_us: u64) -> Begun {
+    pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay_us: u64) -> StartResult {
         let nodes = self.members().targets(target)?;
         let done = match delay_us {
             STALLED_US => format!("the disk of {} is stalled", format_node_ids(&nodes)),
@@ -164,253 +165,268 @@ impl Hub {
         };
         let text = match target {
             Target::All => grammar::print(&Operation::SlowDisk { node: target, delay_us }),
-            Target::Node(_) | Target::Leader => each(&nodes, |node| Operation::SlowDisk { node, delay_us }),
+            Target::Node(_) | Target::Leader => format_per_node(&nodes, |node| Operation::SlowDisk { node, delay_us }),
         };
         let nodes: BTreeSet<_> = nodes.into_iter().collect();
         if delay_us == 0 {
             let now = self.clock.now();
-            let changed = self.own.thin_disks(None, &nodes, now);
+            let changed = self.faults.remove_disk_delays(None, &nodes, now);
             let slows =
                 |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.iter().any(|it| nodes.contains(it));
-            let there = self.reported_faults.active().iter().any(slows);
-            return self.end_own(id, changed, there, &Operation::Heal, done);
+            let is_active = self.reported_faults.active().iter().any(slows);
+            return self.remove_injected(id, changed, is_active, &Operation::Heal, done);
         }
         let spec = FaultSpec { text, disk_delay_us: Some(delay_us), nodes, ..FaultSpec::default() };
-        self.put(id, NewFault { spec, target, ends_cuts: false, done })
+        self.inject(id, NewFault { spec, target, replaces_cuts: false, done })
     }
 
-    pub(super) fn fill_disk(&mut self, id: OperationId, target: Target) -> Begun {
+    pub(super) fn fill_disk(&mut self, id: OperationId, target: Target) -> StartResult {
         let nodes = self.members().targets(target)?;
         if let Some(disks) = self.launcher.disk_control() {
             disks.expect_halt(&nodes);
         }
         let done = format!("no space is left on the disk of {}: the next write fails", format_node_ids(&nodes));
-        let text = each(&nodes, Operation::FillDisk);
+        let text = format_per_node(&nodes, Operation::FillDisk);
         let spec = FaultSpec { text, disk_full: true, nodes: nodes.into_iter().collect(), ..FaultSpec::default() };
-        self.put(id, NewFault { spec, target, ends_cuts: false, done })
+        self.inject(id, NewFault { spec, target, replaces_cuts: false, done })
     }
 
-    pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> Begun {
+    pub(super) fn fail_disk(&mut self, id: OperationId, target: Target) -> StartResult {
         let nodes = self.members().targets(target)?;
         if let Some(disks) = self.launcher.disk_control() {
             disks.expect_halt(&nodes);
         }
         let done = format!("the next disk write on {} will fail", format_node_ids(&nodes));
         let preconditions = self.preconditions(target, &nodes);
-        let asks = nodes.iter().map(|node| (*node, ControlRequest::FailDisk, preconditions.get(node).copied()));
-        self.ask_and_answer(id, asks.collect(), done);
-        Ok(Progress::Later)
+        let requests = nodes.iter().map(|node| (*node, ControlRequest::FailDisk, preconditions.get(node).copied()));
+        self.send_and_answer(id, requests.collect(), done);
+        Ok(Progress::Pending)
     }
 
-    pub(super) fn skew_clock(&mut self, id: OperationId, target: Target, rate: ClockRate) -> Begun {
+    pub(super) fn skew_clock(&mut self, id: OperationId, target: Target, rate: ClockRate) -> StartResult {
         let nodes = self.members().targets(target)?;
-        let text = each(&nodes, |node| Operation::SkewClock { node, rate });
+        let text = format_per_node(&nodes, |node| Operation::SkewClock { node, rate });
         let nodes: BTreeSet<_> = nodes.into_iter().collect();
         if rate == ClockRate::NORMAL {
             let now = self.clock.now();
-            let changed = self.own.thin_clocks(None, &nodes, now);
-            let is_one = |text: &str| {
+            let changed = self.faults.remove_clock_skews(None, &nodes, now);
+            let skews_target = |text: &str| {
                 let skewed = grammar::parse(text).ok();
                 matches!(skewed, Some(Operation::SkewClock { node: Target::Node(node), .. }) if nodes.contains(&node))
             };
-            let there = self.reported_faults.active().iter().any(|fault| fault.text.split("; ").any(is_one));
+            let is_active = self.reported_faults.active().iter().any(|fault| fault.text.split("; ").any(skews_target));
             let list: Vec<_> = nodes.iter().copied().collect();
             let done = format!("the clock of {} is back to normal speed", format_node_ids(&list));
-            return self.end_own(id, changed, there, &Operation::Heal, done);
+            return self.remove_injected(id, changed, is_active, &Operation::Heal, done);
         }
         let done = format!("{text} is active");
         let spec = FaultSpec { text, clock_rate: Some(rate), nodes, ..FaultSpec::default() };
-        self.put(id, NewFault { spec, target, ends_cuts: false, done })
+        self.inject(id, NewFault { spec, target, replaces_cuts: false, done })
     }
 
     /// Removes faults that this session injected. Fails if the fault is active but belongs to
     /// another console, because only an explicit `heal` may remove such a fault.
-    fn end_own(&mut self, id: OperationId, changed: Changed, there: bool, heal: &Operation, done: String) -> Begun {
-        if there && changed.heal.is_empty() && changed.put.is_empty() {
-            let why = format!("another console injected that fault: use `{}` to remove it", grammar::print(heal));
-            return Err(Refused::new(RefusalCode::Changed, why));
+    fn remove_injected(
+        &mut self,
+        id: OperationId,
+        changed: FaultUpdates,
+        is_active: bool,
+        heal: &Operation,
+        done: String,
+    ) -> StartResult {
+        if is_active && changed.heal.is_empty() && changed.install.is_empty() {
+            let reason = format!("another console injected that fault: use `{}` to remove it", grammar::print(heal));
+            return Err(Refused::new(RefusalCode::Changed, reason));
         }
         Ok(self.apply(id, Vec::new(), changed, done))
     }
 
     /// Corrupts a file of a stopped node.
-    pub(super) fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> Begun {
-        self.members().known(Some(node))?;
+    pub(super) fn flip_byte(&mut self, node: NodeId, file: StoredFile) -> StartResult {
+        self.members().check_member(Some(node))?;
         if self.launcher.is_alive(node) {
-            let why = format!("{node} is running and has its files open: crash it first");
-            return Err(Refused::new(RefusalCode::AlreadyRunning, why));
+            let reason = format!("{node} is running and has its files open: crash it first");
+            return Err(Refused::new(RefusalCode::AlreadyRunning, reason));
         }
         let Some(disks) = self.launcher.disk_control() else {
             return Err(Refused::new(RefusalCode::Invalid, "the location of its files is unknown"));
         };
         let flipped = mutant!("skip_byte_flip", disks.flip_byte(node, file), Ok("nothing was done".to_owned()));
-        flipped.map(Progress::Done).map_err(|why| Refused::new(RefusalCode::Invalid, why))
+        flipped.map(Progress::Done).map_err(|reason| Refused::new(RefusalCode::Invalid, reason))
     }
 
     /// Installs a fault on all nodes that it affects, or on none.
-    fn put(&mut self, id: OperationId, new: NewFault) -> Begun {
-        let NewFault { spec, target, ends_cuts, done } = new;
+    fn inject(&mut self, id: OperationId, new: NewFault) -> StartResult {
+        let NewFault { spec, target, replaces_cuts, done } = new;
         let FaultSpec { links, disk_delay_us, clock_rate, nodes: all, .. } = spec.clone();
-        let takes_quorum = {
+        let breaks_quorum = {
             let view = self.publisher.latest();
             impact::leaves_no_majority(&view.members, &view.links, &links)
         };
-        let usual = if takes_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
+        let default_ttl = if breaks_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
         // In a cluster that the console started, a fault lasts until it is healed.
-        let (ttl, for_how_long) = match self.spec.faults_last {
+        let (ttl, duration_suffix) = match self.spec.faults_last {
             _ if self.capabilities.is_own => (None, String::new()),
             FaultsLast::For(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
-            FaultsLast::Usual => (Some(usual), format!(", for {} s", usual.as_secs())),
-            FaultsLast::WithCommand => (Some(usual), ", until this command exits".to_owned()),
+            FaultsLast::Usual => (Some(default_ttl), format!(", for {} s", default_ttl.as_secs())),
+            FaultsLast::WithCommand => (Some(default_ttl), ", until this command exits".to_owned()),
         };
         let nodes: Vec<_> = spec.nodes.iter().copied().collect();
-        let (there, mut away): (Vec<_>, Vec<_>) =
+        let (connected, mut disconnected): (Vec<_>, Vec<_>) =
             nodes.iter().copied().partition(|node| self.nodes.live(*node).is_some());
-        if there.is_empty() && !self.capabilities.is_own {
-            let why = format!("no response from {}", format_node_ids(&nodes));
-            return Err(Refused::new(RefusalCode::Unreachable, why));
+        if connected.is_empty() && !self.capabilities.is_own {
+            let reason = format!("no response from {}", format_node_ids(&nodes));
+            return Err(Refused::new(RefusalCode::Unreachable, reason));
         }
         let preconditions = self.preconditions(target, &nodes);
         let now = self.clock.now();
-        let number = self.own.add(spec, ttl, now);
-        let Some(fault) = self.own.get(number) else { return Ok(Progress::Later) };
+        let number = self.faults.add(spec, ttl, now);
+        let Some(fault) = self.faults.get(number) else { return Ok(Progress::Pending) };
         let request = ControlRequest::Fault(fault.request(now));
-        let asks = there.into_iter().map(|node| (node, request.clone(), preconditions.get(&node).copied()));
-        let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
-        self.later(asked, move |hub, answers: Answers| {
-            let own = hub.capabilities.is_own;
-            let (early, answers): (Answers, Answers) = answers.into_iter().partition(|answer| own && is_early(answer));
-            away.extend(early.iter().map(|(node, _)| *node));
-            let refused = refusals(&answers);
+        let requests = connected.into_iter().map(|node| (node, request.clone(), preconditions.get(&node).copied()));
+        let sent = self.send_all(requests.collect(), REQUEST_TIMEOUT);
+        self.spawn_then(sent, move |hub, replies: Replies| {
+            let is_local = hub.capabilities.is_own;
+            let (early, replies): (Replies, Replies) =
+                replies.into_iter().partition(|answer| is_local && is_not_armed(answer));
+            disconnected.extend(early.iter().map(|(node, _)| *node));
+            let refused = refusals(&replies);
             if !refused.is_empty() {
-                return hub.take_back(id, number, &together(&refused), refused.len() < answers.len());
+                return hub.roll_back(id, number, &combine_errors(&refused), refused.len() < replies.len());
             }
-            hub.placed(number, &answers);
-            let mut done = done + &for_how_long;
-            if !away.is_empty() {
-                let when = if own {
+            hub.record_installed(number, &replies);
+            let mut done = done + &duration_suffix;
+            if !disconnected.is_empty() {
+                let when = if is_local {
                     "will get the fault on restart"
                 } else {
                     "did not respond and will get the fault on reconnecting"
                 };
-                done = format!("{done}; {} {when}", format_node_ids(&away));
+                done = format!("{done}; {} {when}", format_node_ids(&disconnected));
             }
             let now = hub.clock.now();
             let changed = match (disk_delay_us, clock_rate) {
-                (Some(_), _) => hub.own.thin_disks(Some(number), &all, now),
-                (_, Some(_)) => hub.own.thin_clocks(Some(number), &all, now),
-                (None, None) => hub.own.thin_links(Some(number), now, |from, to, had| {
-                    ends_cuts && had == CUT
+                (Some(_), _) => hub.faults.remove_disk_delays(Some(number), &all, now),
+                (_, Some(_)) => hub.faults.remove_clock_skews(Some(number), &all, now),
+                (None, None) => hub.faults.remove_link_rules(Some(number), now, |from, to, existing| {
+                    (replaces_cuts && existing == CUT)
                         || links.iter().any(|(link, rule)| {
-                            *link == Links::One { from, to } && is_same_sort(had, *rule) && had != *rule
+                            *link == Links::One { from, to } && is_same_kind(existing, *rule) && existing != *rule
                         })
                 }),
             };
-            let twins = hub.own.drop_twins(number);
-            let changed = Changed { heal: [changed.heal, twins].concat(), ..changed };
+            let duplicates = hub.faults.remove_duplicates(number);
+            let changed = FaultUpdates { heal: [changed.heal, duplicates].concat(), ..changed };
             if let Progress::Done(done) = hub.apply(id, Vec::new(), changed, done) {
                 hub.publish();
                 hub.answer(id, Answer::Done(done));
             }
         });
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
     /// Records that the nodes have accepted a fault.
-    fn placed(&mut self, number: u64, answers: &Answers) {
+    fn record_installed(&mut self, number: u64, replies: &Replies) {
         let now = self.clock.now();
-        let epochs: Vec<_> = answers.iter().filter_map(|(node, _)| Some((*node, self.nodes.greeted(*node)?))).collect();
-        if let Some(fault) = self.own.get(number) {
+        let epochs: Vec<_> = replies.iter().filter_map(|(node, _)| Some((*node, self.nodes.epoch(*node)?))).collect();
+        if let Some(fault) = self.faults.get(number) {
             for (node, epoch) in epochs {
-                fault.place(node, epoch, true, now);
+                fault.record_lease(node, epoch, true, now);
             }
-            fault.settling = false;
+            fault.is_installing = false;
         }
     }
 
     /// Removes a fault from all nodes after some of them refused it.
-    fn take_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_took_it: bool) {
-        let healed = self.heal_own(&[number]);
-        let others = if others_took_it { "; the fault was undone on the other nodes" } else { "" };
+    fn roll_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_accepted: bool) {
+        let healed = self.heal_injected(&[number]);
+        let others = if others_accepted { "; the fault was undone on the other nodes" } else { "" };
         let refused = Refused::new(refused.code, format!("{}{others}", refused.why));
-        self.later(healed, move |hub, _| {
+        self.spawn_then(healed, move |hub, _| {
             hub.publish_healed();
             hub.answer(id, refused.into());
         });
     }
 
     /// Heals and forgets the given faults of this session.
-    pub(super) fn heal_own(&mut self, numbers: &[u64]) -> impl Future<Output = Answers> + Send + use<> {
-        let asks = self.own.remove(numbers);
-        self.ask_nodes(self.heal_crashed(asks), ANSWER_WITHIN)
+    pub(super) fn heal_injected(&mut self, numbers: &[u64]) -> impl Future<Output = Replies> + Send + use<> {
+        let requests = self.faults.remove(numbers);
+        self.send_all(self.heal_crashed(requests), REQUEST_TIMEOUT)
     }
 
     /// Sends the heal requests that target crashed local nodes, and returns the remaining requests.
     /// The links and disk of an in-process node keep their faults across a crash.
-    fn heal_crashed(&self, mut asks: Vec<Ask>) -> Vec<Ask> {
+    fn heal_crashed(&self, mut requests: Vec<AddressedRequest>) -> Vec<AddressedRequest> {
         let is_own = !self.launcher.nodes().is_empty();
-        for (node, request, _) in asks.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {
-            drop(self.nodes.get(node).map(|node| node.handle.ask(request, None, ANSWER_WITHIN)));
+        for (node, request, _) in requests.extract_if(.., |(node, ..)| is_own && !self.launcher.is_alive(*node)) {
+            drop(self.nodes.get(node).map(|node| node.handle.send_with_timeout(request, None, REQUEST_TIMEOUT)));
         }
-        asks
+        requests
     }
 
     pub(super) fn heal(&mut self, id: OperationId) {
-        self.own.clear();
-        let asks = self.members().ids().iter().map(|node| (*node, ControlRequest::HealAll, None)).collect();
-        let asked = self.ask_nodes(self.heal_crashed(asks), ANSWER_WITHIN);
-        self.later(asked, move |hub, answers: Answers| {
-            let refused = refusals(&answers);
+        self.faults.clear();
+        let requests = self.members().ids().iter().map(|node| (*node, ControlRequest::HealAll, None)).collect();
+        let sent = self.send_all(self.heal_crashed(requests), REQUEST_TIMEOUT);
+        self.spawn_then(sent, move |hub, replies: Replies| {
+            let refused = refusals(&replies);
             let answer = match refused.len() {
                 0 => Answer::Done("all faults are healed".into()),
-                some if some < answers.len() => Answer::Done(format!(
+                some if some < replies.len() => Answer::Done(format!(
                     "all faults are healed except on {}; the remaining faults will expire",
-                    together(&refused)
+                    combine_errors(&refused)
                 )),
-                _ => together(&refused).into(),
+                _ => combine_errors(&refused).into(),
             };
             hub.publish_healed();
             hub.answer(id, answer);
         });
     }
 
-    pub(super) fn heal_links(&mut self, id: OperationId, links: Links) -> Begun {
+    pub(super) fn heal_links(&mut self, id: OperationId, links: Links) -> StartResult {
         let members = self.members();
-        members.known_links(links)?;
-        let asks = members.ids().iter().map(|node| (*node, ControlRequest::HealLinks(links), None)).collect();
+        members.check_links(links)?;
+        let requests = members.ids().iter().map(|node| (*node, ControlRequest::HealLinks(links), None)).collect();
         let now = self.clock.now();
-        let changed = self.own.thin_links(None, now, |from, to, _| links.covers(from, to));
-        Ok(self.apply(id, asks, changed, format!("{links} is healed")))
+        let changed = self.faults.remove_link_rules(None, now, |from, to, _| links.covers(from, to));
+        Ok(self.apply(id, requests, changed, format!("{links} is healed")))
     }
 
     /// Sends the requests in `first`, then heals and reinstalls the modified faults. Answers the
     /// operation with `done` when all nodes have confirmed.
-    fn apply(&mut self, id: OperationId, first: Vec<Ask>, changed: Changed, done: String) -> Progress {
-        let is_there = |node: NodeId| self.nodes.live(node).is_some();
+    fn apply(
+        &mut self,
+        id: OperationId,
+        first: Vec<AddressedRequest>,
+        changed: FaultUpdates,
+        done: String,
+    ) -> Progress {
+        let is_connected = |node: NodeId| self.nodes.live(node).is_some();
         let heal = changed.heal.into_iter().map(|(node, fault)| (node, ControlRequest::HealFault { fault }, None));
         let mut heal = self.heal_crashed(first.into_iter().chain(heal).collect());
-        heal.retain(|(node, ..)| is_there(*node));
-        let put = changed.put.into_iter().filter(|(node, _)| is_there(*node));
-        let put: Vec<Ask> = put.map(|(node, fault)| (node, ControlRequest::Fault(fault), None)).collect();
-        if heal.is_empty() && put.is_empty() {
+        heal.retain(|(node, ..)| is_connected(*node));
+        let install = changed.install.into_iter().filter(|(node, _)| is_connected(*node));
+        let install: Vec<AddressedRequest> =
+            install.map(|(node, fault)| (node, ControlRequest::Fault(fault), None)).collect();
+        if heal.is_empty() && install.is_empty() {
             return Progress::Done(done);
         }
-        let healed = self.ask_nodes(heal, ANSWER_WITHIN);
-        self.later(healed, move |hub, healed: Answers| {
+        let healed = self.send_all(heal, REQUEST_TIMEOUT);
+        self.spawn_then(healed, move |hub, healed: Replies| {
             // Reinstall faults only after healing, so that the heal requests cannot remove them.
-            let asked = hub.ask_nodes(put, ANSWER_WITHIN);
-            hub.later(asked, move |hub, answers: Answers| {
-                let refused = [refusals(&healed), refusals(&answers)].concat();
+            let sent = hub.send_all(install, REQUEST_TIMEOUT);
+            hub.spawn_then(sent, move |hub, replies: Replies| {
+                let refused = [refusals(&healed), refusals(&replies)].concat();
                 hub.publish_healed();
-                hub.answer(id, if refused.is_empty() { Answer::Done(done) } else { together(&refused).into() });
+                hub.answer(id, if refused.is_empty() { Answer::Done(done) } else { combine_errors(&refused).into() });
             });
         });
-        Progress::Later
+        Progress::Pending
     }
 }
 
 /// Returns a noun that describes the effect of a link rule.
-const fn what_it_does(rule: LinkRule) -> &'static str {
+const fn effect_name(rule: LinkRule) -> &'static str {
     match rule {
         LinkRule::Cut { .. } => "cut",
         LinkRule::Delay { .. } => "delay",

@@ -9,31 +9,31 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{ANSWER_WITHIN, Hub};
+use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::NodeReply;
 use crate::model::milestones::{JournalEntry, JournalPart, is_milestone};
 use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::clock::SessionClock;
-use crate::session::member::Answered;
+use crate::session::member::ReplyResult;
 use crate::transport::time::ClusterDuration;
 
 /// For this many microseconds after the session starts, journals fill in missed live events.
-const FIRST_US: u64 = 10_000_000;
+const STARTUP_WINDOW_US: u64 = 10_000_000;
 
 /// The delay before a failed journal request is retried.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Tracks the requests for the nodes' journals.
 #[derive(Default)]
 pub(super) struct Journals {
     /// The nodes whose journals were requested, each with a retry time if the request failed.
-    asked: BTreeMap<NodeId, Option<Instant>>,
+    requested: BTreeMap<NodeId, Option<Instant>>,
     /// The number of unanswered journal requests.
-    under_way: usize,
+    in_flight: usize,
     /// The notable events that were emitted just after the session started.
-    told_first: Vec<Arc<ClusterEvent>>,
+    early_events: Vec<Arc<ClusterEvent>>,
     /// The wall-clock time at which cluster time began, in microseconds since the Unix epoch.
     began_unix_us: u64,
 }
@@ -47,25 +47,25 @@ impl Journals {
 
 impl Hub {
     /// Requests the journals of newly connected nodes, and retries failed requests.
-    pub(super) fn ask_journals(&mut self) {
+    pub(super) fn request_journals(&mut self) {
         if !self.spec.reads_journals {
             return;
         }
         let now = self.clock.now();
-        let is_due = |node: &NodeId| match self.journals.asked.get(node) {
+        let is_due = |node: &NodeId| match self.journals.requested.get(node) {
             None => true,
-            Some(again_at) => again_at.is_some_and(|at| now >= at),
+            Some(retry_at) => retry_at.is_some_and(|at| now >= at),
         };
-        let due = |node: &NodeId| is_due(node) && self.nodes.greeted(*node).is_some();
+        let due = |node: &NodeId| is_due(node) && self.nodes.epoch(*node).is_some();
         for node in self.nodes.ids().into_iter().filter(due).collect::<Vec<_>>() {
-            self.journals.asked.insert(node, None);
-            let answers = self.ask_nodes(vec![(node, ControlRequest::Journal, None)], ANSWER_WITHIN);
-            let asked_unix_us = self.clock.unix_us();
-            self.journals.under_way += 1;
-            self.later(answers, move |hub, answers| {
-                hub.journals.under_way -= 1;
-                for (node, answer) in answers {
-                    hub.on_journal(node, asked_unix_us, answer);
+            self.journals.requested.insert(node, None);
+            let replies = self.send_all(vec![(node, ControlRequest::Journal, None)], REQUEST_TIMEOUT);
+            let requested_unix_us = self.clock.unix_us();
+            self.journals.in_flight += 1;
+            self.spawn_then(replies, move |hub, replies| {
+                hub.journals.in_flight -= 1;
+                for (node, answer) in replies {
+                    hub.on_journal(node, requested_unix_us, answer);
                 }
             });
         }
@@ -73,30 +73,30 @@ impl Hub {
 
     /// Returns whether status requests should wait for an outstanding journal request.
     pub(super) fn awaits_journals(&self) -> bool {
-        !self.spec.follow_events && self.journals.under_way > 0
+        !self.spec.follow_events && self.journals.in_flight > 0
     }
 
     /// Records an event from the start of the session, so that it is not repeated from a journal.
-    pub(super) fn note_first(&mut self, event: &Arc<ClusterEvent>) {
-        let is_early = self.real_us() < FIRST_US;
+    pub(super) fn record_early_event(&mut self, event: &Arc<ClusterEvent>) {
+        let is_early = self.real_us() < STARTUP_WINDOW_US;
         if is_early && self.spec.follow_events && is_milestone(&event.what) {
-            self.journals.told_first.push(Arc::clone(event));
+            self.journals.early_events.push(Arc::clone(event));
         } else if !is_early {
-            self.journals.told_first = Vec::new();
+            self.journals.early_events = Vec::new();
         }
     }
 
     /// Returns the journal events that occurred after the session started but before the node was
     /// connected, such as the node's startup and the first election.
-    fn unseen(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
+    fn missed_events(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
         // A cluster that does not run in real time is local, so none of its events were missed.
-        if !self.spec.follow_events || self.real_us() >= FIRST_US || self.launcher.origin().pace != Pace::REAL {
+        if !self.spec.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL {
             return Vec::new();
         }
         let (now_us, _) = self.clock.cluster_now();
         let is_new = |entry: &&JournalEntry| {
             matches!(entry.what, ClusterEventKind::Node { .. })
-                && !self.journals.told_first.iter().any(|told| told.what == entry.what)
+                && !self.journals.early_events.iter().any(|event| event.what == entry.what)
         };
         let when = |entry: &JournalEntry| {
             let ago_us = part.now_unix_us.saturating_sub(entry.unix_us);
@@ -105,15 +105,15 @@ impl Hub {
         part.entries.iter().filter(is_new).filter_map(when).collect()
     }
 
-    fn on_journal(&mut self, node: NodeId, asked_unix_us: u64, answer: Answered) {
+    fn on_journal(&mut self, node: NodeId, requested_unix_us: u64, answer: ReplyResult) {
         match answer {
             Ok(NodeReply::Journal(part)) => {
-                for (at_us, what) in self.unseen(&part) {
-                    self.tell_at(at_us, what);
+                for (at_us, kind) in self.missed_events(&part) {
+                    self.emit_at(at_us, kind);
                 }
                 // The node read its clock between the request and now. Any time in that range is
                 // consistent with synchronized clocks.
-                let read_unix_us = part.now_unix_us.max(asked_unix_us).min(self.clock.unix_us());
+                let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
                 self.publisher.history_mut().journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }
             Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => {
@@ -121,7 +121,7 @@ impl Hub {
             }
             // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {
-                self.journals.asked.insert(node, Some(self.clock.now() + AGAIN_AFTER));
+                self.journals.requested.insert(node, Some(self.clock.now() + RETRY_DELAY));
             }
         }
     }

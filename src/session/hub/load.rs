@@ -12,7 +12,7 @@ use crate::node::ClientOutcome;
 use crate::util::sync::lock;
 
 /// The maximum number of in-flight load commands. Further commands are skipped.
-const LOAD_WAITING_MAX: u64 = 1_024;
+const IN_FLIGHT_MAX: u64 = 1_024;
 
 /// The number of load commands with each outcome.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,15 +21,15 @@ struct LoadCount {
     not_applied: u64,
     unknown: u64,
     /// The number of commands skipped because too many were in flight.
-    held_back: u64,
+    skipped: u64,
 }
 
 impl fmt::Display for LoadCount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { applied, not_applied, unknown, held_back } = self;
+        let Self { applied, not_applied, unknown, skipped } = self;
         write!(f, "{applied} applied, {not_applied} not applied, {unknown} unknown")?;
-        if *held_back > 0 {
-            write!(f, ", {held_back} held back because too many were waiting")?;
+        if *skipped > 0 {
+            write!(f, ", {skipped} held back because too many were waiting")?;
         }
         Ok(())
     }
@@ -66,8 +66,8 @@ impl Load {
                 let number = sent;
                 sent += 1;
                 while requests.try_join_next().is_some() {}
-                if requests.len() as u64 >= LOAD_WAITING_MAX {
-                    lock(&count).held_back += 1;
+                if requests.len() as u64 >= IN_FLIGHT_MAX {
+                    lock(&count).skipped += 1;
                     continue;
                 }
                 let clients = clients.clone();
@@ -118,16 +118,16 @@ impl Hub {
             }
         };
         // A new load generator replaces the running one.
-        self.end_load();
+        self.stop_load();
         self.load = Some(Load::start(id, self.clients.clone(), self.commands(), per_second, duration_us, finished));
         match duration_us {
-            Some(_) => Progress::Later,
+            Some(_) => Progress::Pending,
             None => Progress::Done(format!("a load of {per_second}/s runs until `load stop`")),
         }
     }
 
     /// Stops the load generator early. Returns whether there was one.
-    pub(super) fn end_load(&mut self) -> bool {
+    pub(super) fn stop_load(&mut self) -> bool {
         let Some(load) = self.load.take() else { return false };
         if load.until_us.is_some() && !load.is_finished() {
             self.answer(load.id, Answer::Done("the load was stopped early".into()));

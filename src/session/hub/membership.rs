@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Hub;
 use super::clients::Clients;
-use super::operations::{Begun, Progress};
+use super::operations::{Progress, StartResult};
 use crate::model::{Answer, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
@@ -22,34 +22,34 @@ use crate::transport::address::is_same;
 
 /// The timeout for one step of a membership change. A new node may need to download the whole
 /// state.
-const STEP_WITHIN: Duration = Duration::from_mins(2);
+const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// How long a membership change is retried while no leader is working on it. This allows time for
 /// an election, or for a new node to start.
-const SILENT_FOR: Duration = Duration::from_secs(20);
+const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The delay between attempts at a membership change.
-const AGAIN_AFTER: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The delay between attempts while the leader is working on the change. It is long because each
 /// attempt adds a line to the audit log.
-const UNDER_WAY_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const IN_PROGRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Hub {
-    pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> Begun {
+    pub(super) fn change_members(&mut self, id: OperationId, operation: &MemberOperation) -> StartResult {
         if self.publisher.latest().is_polled() {
-            let why = if self.capabilities.is_own {
+            let reason = if self.capabilities.is_own {
                 "the members of this cluster are fixed: choose their number with --nodes"
             } else {
-                crate::session::member::MEMBERS_BY_CTL
+                crate::session::member::USE_CTL_MEMBER
             };
-            return Err(Refused::new(RefusalCode::Unsupported, why));
+            return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
         let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
         let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
         if is_move && self.capabilities.is_own {
-            let why = "this console starts the nodes and assigns their addresses, so you cannot set one";
-            return Err(Refused::new(RefusalCode::Unsupported, why));
+            let reason = "this console starts the nodes and assigns their addresses, so you cannot set one";
+            return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
         let mut plan = MemberPlan::of(&self.publisher.latest(), operation)?;
         if !self.capabilities.is_own {
@@ -61,8 +61,8 @@ impl Hub {
         let removed = plan.removed;
         let done = format!("{}; {}", done(operation), plan.tolerance());
         let done = if plan.steps.is_empty() { format!("nothing to change: {done}") } else { done };
-        let changed = carry_out(plan, self.clients.clone(), self.publisher.subscribe(), Arc::clone(&self.clock));
-        self.later(changed, move |hub, result: Result<(), Refused>| {
+        let changed = execute_plan(plan, self.clients.clone(), self.publisher.subscribe(), Arc::clone(&self.clock));
+        self.spawn_then(changed, move |hub, result: Result<(), Refused>| {
             if result.is_ok()
                 && let Some(removed) = removed
                 && let Some(membership) = hub.launcher.membership_control()
@@ -72,7 +72,7 @@ impl Hub {
             hub.publish();
             hub.answer(id, result.map_or_else(Answer::from, |()| Answer::Done(done)));
         });
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
     /// Rejects an address that belongs to another member, and an attempt to add an existing member
@@ -87,19 +87,19 @@ impl Hub {
         };
         let address_of =
             |member| members.addresses().get(&member).map(String::as_str).or_else(|| self.nodes.peer_address(member));
-        let has_it = |member: &NodeId| address_of(*member).is_some_and(|known| is_same(known, address));
+        let has_address = |member: &NodeId| address_of(*member).is_some_and(|known| is_same(known, address));
         let others = members.members().into_iter().filter(|member| *member != node && Some(*member) != leaving);
-        if let Some(owner) = others.into_iter().find(has_it) {
-            let why = format!("{address} is the address of {owner}: each member needs its own");
-            return Err(Refused::new(RefusalCode::Invalid, why));
+        if let Some(owner) = others.into_iter().find(has_address) {
+            let reason = format!("{address} is the address of {owner}: each member needs its own");
+            return Err(Refused::new(RefusalCode::Invalid, reason));
         }
         let is_new = !matches!(operation, MemberOperation::Move { .. });
         match address_of(node).filter(|known| is_new && members.is_member(node) && !is_same(known, address)) {
             Some(known) => {
                 let next = members.next_id();
-                let why =
+                let reason =
                     format!("{node} is already a member, at {known}: use `member move`, or {next} for a new node");
-                Err(Refused::new(RefusalCode::Invalid, why))
+                Err(Refused::new(RefusalCode::Invalid, reason))
             }
             None => Ok(()),
         }
@@ -113,18 +113,18 @@ impl Hub {
             .membership_control()
             .map(|membership| membership.add(new))
             .transpose()
-            .map_err(|why| Refused::new(RefusalCode::Unsupported, why))?;
+            .map_err(|reason| Refused::new(RefusalCode::Unsupported, reason))?;
         let Some(MemberChange::Add { address, .. }) = first.first_mut() else { return Ok(()) };
         match started {
             // The launcher's address overrides any address that the user typed.
             Some(known) => *address = known,
             None if address.is_empty() => {
-                let why = format!(
+                let reason = format!(
                     "specify the new node's peer address, for example `member add {new} 10.0.0.{}:7001`, and start \
                      it on that host with `raft-tui node --join`",
                     new.0
                 );
-                return Err(Refused::new(RefusalCode::Invalid, why));
+                return Err(Refused::new(RefusalCode::Invalid, reason));
             }
             None => {}
         }
@@ -148,7 +148,7 @@ fn done(operation: &MemberOperation) -> String {
     }
 }
 
-async fn carry_out(
+async fn execute_plan(
     plan: MemberPlan,
     clients: Clients,
     views: watch::Receiver<Arc<ClusterView>>,
@@ -159,11 +159,11 @@ async fn carry_out(
         return confirm(&after, views, &*clock).await;
     }
     for (number, changes) in steps.into_iter().enumerate() {
-        let wanted = now.changed(&changes).map_err(|why| Refused::from(&why))?.after_joint();
+        let wanted = now.changed(&changes).map_err(|reason| Refused::from(&reason))?.after_joint();
         let step = Step { changes, now, wanted };
         let advice =
             if number == 0 { "" } else { "; the new node is a learner: run the same command again to continue" };
-        let taken = step.take(&clients, views.clone(), &clock).await;
+        let taken = step.execute(&clients, views.clone(), &clock).await;
         now = taken.map_err(|refused| Refused::new(refused.code, refused.why + advice))?;
     }
     Ok(())
@@ -180,7 +180,7 @@ async fn confirm(
     tokio::select! {
         biased;
         true = async { views.wait_for(is_reached).await.is_ok() } => Ok(()),
-        () = clock.sleep_until(clock.now() + SILENT_FOR) => {
+        () = clock.sleep_until(clock.now() + NO_PROGRESS_TIMEOUT) => {
             Err(Refused::unknown(format!("no leader has confirmed yet that the members are {wanted}; see `status`")))
         }
     }
@@ -202,56 +202,56 @@ impl Step {
     ///
     /// A leader crash may lose the change, so the request is repeated to the next leader. It is
     /// conditional on the current configuration, and so cannot be applied twice.
-    async fn take(
+    async fn execute(
         &self,
         clients: &Clients,
         mut views: watch::Receiver<Arc<ClusterView>>,
         clock: &Arc<dyn SessionClock>,
     ) -> Result<Configuration, Refused> {
-        let until = clock.now() + STEP_WITHIN;
-        let mut silent_until = clock.now() + SILENT_FOR;
-        let mut may_be_taken = false;
+        let until = clock.now() + STEP_TIMEOUT;
+        let mut progress_deadline = clock.now() + NO_PROGRESS_TIMEOUT;
+        let mut maybe_applied = false;
         loop {
             let answer = clients.change_members(self.changes.clone(), self.now.index()).await;
-            let why = match answer {
+            let reason = match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { .. }, .. } => {
-                    let reached = self.reached(&mut views, clock, until).await;
-                    let reached = reached.unwrap_or_else(|| Err(self.not_yet(&views.borrow())));
+                    let reached = self.wait_for_change(&mut views, clock, until).await;
+                    let reached = reached.unwrap_or_else(|| Err(self.timeout_error(&views.borrow())));
                     return reached.map_err(|refused| Refused::unknown(refused.why));
                 }
-                Answer::Client { outcome: ClientOutcome::NotApplied { reason: why }, .. } => why,
-                Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. } => {
-                    may_be_taken = true;
-                    why
+                Answer::Client { outcome: ClientOutcome::NotApplied { reason }, .. } => reason,
+                Answer::Client { outcome: ClientOutcome::Unknown { reason }, .. } => {
+                    maybe_applied = true;
+                    reason
                 }
-                other => return Err(failure(narrate::answer(&other), may_be_taken)),
+                other => return Err(failure(narrate::answer(&other), maybe_applied)),
             };
-            let is_under_way = why == FailureReason::ChangeInProgress;
-            let why = why.to_string();
+            let is_in_progress = reason == FailureReason::ChangeInProgress;
+            let reason = reason.to_string();
             // The promotion in progress may come from an interrupted attempt at this same step.
-            may_be_taken |=
-                is_under_way && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
-            if is_under_way && !may_be_taken {
-                return Err(Refused::new(RefusalCode::NotReady, why));
+            maybe_applied |=
+                is_in_progress && self.changes.iter().any(|change| matches!(change, MemberChange::Promote(_)));
+            if is_in_progress && !maybe_applied {
+                return Err(Refused::new(RefusalCode::NotReady, reason));
             }
             // A request can time out while a new node downloads a large state, but the leader
             // continues the change.
-            let is_ours = is_under_way && may_be_taken;
+            let is_ours = is_in_progress && maybe_applied;
             if is_ours {
-                silent_until = until.min(clock.now() + SILENT_FOR);
+                progress_deadline = until.min(clock.now() + NO_PROGRESS_TIMEOUT);
             }
-            let again_at = clock.now() + if is_ours { UNDER_WAY_AGAIN_AFTER } else { AGAIN_AFTER };
-            if let Some(reached) = self.reached(&mut views, clock, again_at).await {
-                return reached.map_err(|refused| if may_be_taken { Refused::unknown(refused.why) } else { refused });
+            let retry_at = clock.now() + if is_ours { IN_PROGRESS_RETRY_DELAY } else { RETRY_DELAY };
+            if let Some(reached) = self.wait_for_change(&mut views, clock, retry_at).await {
+                return reached.map_err(|refused| if maybe_applied { Refused::unknown(refused.why) } else { refused });
             }
-            if clock.now() >= silent_until {
-                return Err(if is_ours { self.not_yet(&views.borrow()) } else { failure(why, may_be_taken) });
+            if clock.now() >= progress_deadline {
+                return Err(if is_ours { self.timeout_error(&views.borrow()) } else { failure(reason, maybe_applied) });
             }
         }
     }
 
     /// Waits for a new membership to be committed. Returns `None` if the deadline passes first.
-    async fn reached(
+    async fn wait_for_change(
         &self,
         views: &mut watch::Receiver<Arc<ClusterView>>,
         clock: &Arc<dyn SessionClock>,
@@ -260,24 +260,24 @@ impl Step {
         tokio::select! {
             biased;
             view = views.wait_for(|view| settled(view, self.now.index()).is_some()) => match view {
-                Ok(view) => settled(&view, self.now.index()).map(|now| self.is_done(now)),
+                Ok(view) => settled(&view, self.now.index()).map(|now| self.check_result(now)),
                 Err(_) => Some(Err(Refused::new(RefusalCode::NotRunning, "the console has exited"))),
             },
             () = clock.sleep_until(until) => None,
         }
     }
 
-    fn not_yet(&self, view: &ClusterView) -> Refused {
+    fn timeout_error(&self, view: &ClusterView) -> Refused {
         let now = &view.members;
         let wanted = &self.wanted;
-        let why =
+        let reason =
             format!("the members are {now} and not {wanted} yet; the change may still complete: check with `status`");
-        Refused::unknown(why)
+        Refused::unknown(reason)
     }
 
     /// Checks that the new membership is the intended one, and not the result of a concurrent
     /// change.
-    fn is_done(&self, now: Configuration) -> Result<Configuration, Refused> {
+    fn check_result(&self, now: Configuration) -> Result<Configuration, Refused> {
         if has_same_members(&now, &self.wanted) {
             return Ok(now);
         }
@@ -287,11 +287,11 @@ impl Step {
 
 /// Returns the error for a failed step. The outcome is unknown if any attempt may have reached a
 /// log.
-fn failure(why: String, may_be_taken: bool) -> Refused {
-    if may_be_taken {
-        Refused::unknown(format!("{why}; the change may still take effect: see `status`, or run the command again"))
+fn failure(reason: String, maybe_applied: bool) -> Refused {
+    if maybe_applied {
+        Refused::unknown(format!("{reason}; the change may still take effect: see `status`, or run the command again"))
     } else {
-        Refused::new(RefusalCode::NotReady, why)
+        Refused::new(RefusalCode::NotReady, reason)
     }
 }
 

@@ -57,7 +57,7 @@ use arming::Arming;
 use backups::Backups;
 use clients::{Clients, SessionClients};
 use events::EventStream;
-use faults::{OwnFaults, Reported};
+use faults::{InjectedFaults, ReportedFaults};
 use journals::Journals;
 use load::Load;
 use nodes::Nodes;
@@ -67,16 +67,16 @@ use safety::SafetyMonitor;
 use view::Publisher;
 
 /// The real-time interval at which nodes report their state and the view is updated.
-const VIEW_EVERY: Duration = Duration::from_millis(50);
+const VIEW_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The interval between view updates while a status or step request is pending.
-const VIEW_WHEN_ASKED: Duration = Duration::from_millis(10);
+const URGENT_VIEW_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The timeout for requests to nodes, except for client requests.
-const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The timeout for healing the session's faults during shutdown.
-const HEAL_WITHIN: Duration = Duration::from_millis(400);
+const HEAL_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How long injected faults last in a remote cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub enum FaultsLast {
 
 /// The configuration of a session.
 #[derive(Clone, Debug)]
-pub(crate) struct HubSpec {
+pub(crate) struct HubConfig {
     /// The random ID that identifies the session to all nodes.
     pub(crate) session: u128,
     /// The highest access level that the session may request.
@@ -118,15 +118,15 @@ pub(crate) struct HubSpec {
 
 /// The state of the task that coordinates a session.
 pub(crate) struct Hub {
-    spec: HubSpec,
+    spec: HubConfig,
     launcher: Box<dyn Launcher>,
     capabilities: Capabilities,
     clock: Arc<dyn SessionClock>,
     nodes: Nodes,
     clients: Clients,
     arming: Arming,
-    own: OwnFaults,
-    reported_faults: Reported,
+    faults: InjectedFaults,
+    reported_faults: ReportedFaults,
     load: Option<Load>,
     pending: PendingOperations,
     continuations: Continuations,
@@ -143,12 +143,12 @@ pub(crate) struct Hub {
 
 impl Hub {
     /// Connects to the launcher's nodes. Must be called within a tokio runtime.
-    pub(crate) fn new(spec: HubSpec, launcher: Box<dyn Launcher>) -> Self {
+    pub(crate) fn new(spec: HubConfig, launcher: Box<dyn Launcher>) -> Self {
         let clock = launcher.clock();
         let started = clock.now();
         let journals = Journals::new(&*clock);
         let addresses = launcher.addresses();
-        let every_ms = VIEW_EVERY.as_millis() as u32;
+        let every_ms = VIEW_INTERVAL.as_millis() as u32;
         let detail =
             if spec.follow_events { FollowDetail::Events { every_ms } } else { FollowDetail::States { every_ms } };
         let publisher = Publisher::new(started);
@@ -160,15 +160,15 @@ impl Hub {
                 Arc::clone(&clock),
                 spec.client_timeout_ticks,
                 publisher.subscribe(),
-                Arc::clone(safety.judge()),
+                Arc::clone(safety.checker()),
             ),
             spec,
             launcher,
             clock,
             nodes,
             arming: Arming::default(),
-            own: OwnFaults::default(),
-            reported_faults: Reported::default(),
+            faults: InjectedFaults::default(),
+            reported_faults: ReportedFaults::default(),
             load: None,
             pending: PendingOperations::default(),
             continuations: Continuations::new(),
@@ -185,7 +185,7 @@ impl Hub {
 
     /// Spawns the hub's task, which runs until the session ends.
     pub(crate) fn serve(mut self) -> (Session, Guard) {
-        let (operations, asked) = mpsc::channel(256);
+        let (operations, receiver) = mpsc::channel(256);
         self.publish();
         let observations = self.events.take_receiver();
         let capabilities = self.capabilities;
@@ -194,108 +194,108 @@ impl Hub {
             self.clients.translate();
         }
         // Values can be checked only if no other client can reach the cluster.
-        let has_all_clients = self.launcher.origin().hosting == Hosting::InProcess;
+        let has_all_clients = self.launcher.info().hosting == Hosting::InProcess;
         if has_all_clients && commands.name() == machine::default_commands().name() {
-            lock(self.safety.judge()).enable_value_checks();
+            lock(self.safety.checker()).enable_value_checks();
         }
         let backups = Backups::new(self.clients.clone(), self.spec.mask_values == Some(true));
         let view = self.publisher.subscribe();
         let clients = SessionClients(Some(self.clients.clone()));
         let session = Session { operations, observations, view, capabilities, commands, clients, backups };
-        (session, Guard::new(tokio::spawn(self.run(asked))))
+        (session, Guard::new(tokio::spawn(self.run(receiver))))
     }
 
-    async fn run(mut self, mut asked: mpsc::Receiver<Request>) -> Option<HaltReason> {
-        let mut next_look = self.clock.now();
+    async fn run(mut self, mut receiver: mpsc::Receiver<Request>) -> Option<HaltReason> {
+        let mut next_tick = self.clock.now();
         while !self.ended {
-            if self.clock.now() >= next_look {
+            if self.clock.now() >= next_tick {
                 self.on_tick();
                 if self.continuations.is_empty()
-                    && let Some(request) = self.idle(&mut asked).await
+                    && let Some(request) = self.idle(&mut receiver).await
                 {
                     self.on_request(request).await;
                     continue;
                 }
-                next_look = (next_look + self.view_interval()).max(self.clock.now());
+                next_tick = (next_tick + self.view_interval()).max(self.clock.now());
             }
             tokio::select! {
                 // A fixed order keeps simulated runs deterministic. One branch runs after each
                 // tick, so overdue ticks cannot starve the requests.
                 biased;
                 Some(continuation) = self.continuations.recv() => continuation(&mut self),
-                request = asked.recv() => match request {
+                request = receiver.recv() => match request {
                     Some(request) => {
-                        next_look = next_look.min(self.clock.now() + VIEW_EVERY);
+                        next_tick = next_tick.min(self.clock.now() + VIEW_INTERVAL);
                         self.on_request(request).await;
                     }
-                    None => self.leave(0).await,
+                    None => self.shutdown(0).await,
                 },
-                () = self.clock.sleep_until(next_look) => {}
+                () = self.clock.sleep_until(next_tick) => {}
             }
         }
-        self.launcher.process_status()?.worst()
+        self.launcher.process_status()?.worst_halt()
     }
 
     async fn on_request(&mut self, request: Request) {
         self.busy_at = self.clock.now();
         match request.operation {
-            Operation::Quit => self.leave(request.id).await,
-            _ => self.operate(request),
+            Operation::Quit => self.shutdown(request.id).await,
+            _ => self.execute(request),
         }
     }
 
     /// Heals the session's faults, and stops any nodes that should not outlive the session.
-    async fn leave(&mut self, id: OperationId) {
+    async fn shutdown(&mut self, id: OperationId) {
         self.ended = true;
-        self.end_load();
+        self.stop_load();
         if self.spec.outlives_session {
             if let Some(clock) = self.launcher.clock_control() {
                 clock.set_stopped(false);
             }
-            let mut asks = self.own.remove(&self.own.numbers());
+            let mut requests = self.faults.remove(&self.faults.numbers());
             if self.arming.is_armed() {
-                asks.extend(self.nodes.ids().into_iter().map(|node| (node, ControlRequest::Disarm, None)));
+                requests.extend(self.nodes.ids().into_iter().map(|node| (node, ControlRequest::Disarm, None)));
             }
-            if !asks.is_empty() {
-                self.ask_nodes(asks, HEAL_WITHIN).await;
+            if !requests.is_empty() {
+                self.send_all(requests, HEAL_TIMEOUT).await;
             }
         }
-        let said = self.launcher.shutdown().await;
+        let message = self.launcher.shutdown().await;
         self.publish();
-        self.events.try_answer(id, Answer::Done(said));
+        self.events.try_answer(id, Answer::Done(message));
     }
 
     fn on_tick(&mut self) {
-        self.look();
+        self.poll();
         for (node, note) in self.launcher.process_control().map(ProcessControl::poll).unwrap_or_default() {
             tracing::info!(%node, %note, "a node has exited");
             if !note.is_empty() {
-                self.tell(ClusterEventKind::Note { node, note });
+                self.emit(ClusterEventKind::Note { node, note });
             }
         }
         let (events, missed) = self.nodes.take_events(self.clock.cluster_now().0);
         self.events.record_missed(missed);
-        lock(self.safety.judge()).record_missed(missed);
+        lock(self.safety.checker()).record_missed(missed);
         let ends_step = self.ends_step(&events);
         let any = !events.is_empty();
         for event in events {
             self.on_event(event);
         }
-        self.settle_steps(ends_step);
+        self.resolve_steps(ends_step);
         self.load.take_if(|load| load.is_finished());
-        self.keep_armed();
-        self.keep_faults();
-        self.ask_journals();
+        self.renew_arming();
+        self.renew_faults();
+        self.request_journals();
         if self.nodes.take_changed() || any || self.publisher.is_stale(self.clock.now()) {
             self.publish();
         }
-        self.settle_pending();
-        self.settle_waits();
-        self.settle_statuses();
+        self.resolve_transitions();
+        self.resolve_waits();
+        self.resolve_statuses();
     }
 
-    fn look(&mut self) {
-        self.nodes.look(self.clock.now());
+    fn poll(&mut self) {
+        self.nodes.poll(self.clock.now());
         self.safety.record_reports(&self.nodes, self.clock.cluster_now().0);
         self.clients.set_nodes(self.nodes.handles());
     }
@@ -306,8 +306,8 @@ impl Hub {
 
     /// Returns the command set of the cluster's state machine, or the default if it is unknown.
     fn commands(&self) -> &'static dyn CommandSet {
-        let told = || self.nodes.all().iter().find_map(|node| node.sighting.identity.as_ref());
-        let by_name = || Some(machine::by_name(told()?.machine.as_ref()?));
+        let identity = || self.nodes.all().iter().find_map(|node| node.snapshot.identity.as_ref());
+        let by_name = || Some(machine::by_name(identity()?.machine.as_ref()?));
         self.spec.commands.or_else(by_name).unwrap_or_else(machine::default_commands)
     }
 }

@@ -16,7 +16,7 @@ use crate::model::{
 };
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
-use crate::session::member::{Dial, MemberState, NodeHandle, PolledState, Sighting};
+use crate::session::member::{Dial, MemberSnapshot, MemberState, NodeHandle, PolledState};
 
 /// The delay before reconnecting to an address that belongs to another cluster.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
@@ -26,7 +26,7 @@ pub(super) struct Node {
     pub(super) address: String,
     pub(super) handle: Arc<dyn NodeHandle>,
     /// The node's state as of the last poll.
-    pub(super) sighting: Sighting,
+    pub(super) snapshot: MemberSnapshot,
     /// The node's epoch, and how many microseconds the session's clock is ahead of the node's clock
     /// in that epoch.
     ahead_us: Option<(Option<Epoch>, i64)>,
@@ -34,11 +34,11 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn is_live(&self) -> bool {
-        self.sighting.connection == ConnectionState::Live
+        self.snapshot.connection == ConnectionState::Live
     }
 
     pub(super) fn polled(&self) -> Option<&PolledState> {
-        self.sighting.state.as_ref()?.polled.as_ref()
+        self.snapshot.state.as_ref()?.polled.as_ref()
     }
 
     /// Returns whether the address may lead to several members. Such a connection is used only if
@@ -53,17 +53,17 @@ impl Node {
 
     /// Returns the members that this node lists.
     pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
-        let of_identity = self.sighting.identity.as_ref().map(|identity| &identity.members);
-        self.sighting.state.as_ref().map(|state| &state.members).or(of_identity).into_iter().flatten()
+        let of_identity = self.snapshot.identity.as_ref().map(|identity| &identity.members);
+        self.snapshot.state.as_ref().map(|state| &state.members).or(of_identity).into_iter().flatten()
     }
 
     pub(super) fn id(&self) -> Option<NodeId> {
         // A failure at a shared address says nothing about the member that last responded there.
-        self.sighting.identity.as_ref().map(|identity| identity.node).filter(|_| self.is_live() || !self.is_shared())
+        self.snapshot.identity.as_ref().map(|identity| identity.node).filter(|_| self.is_live() || !self.is_shared())
     }
 
     pub(super) fn configuration(&self) -> Option<&Configuration> {
-        self.sighting.report()?.configuration.as_ref()
+        self.snapshot.report()?.configuration.as_ref()
     }
 }
 
@@ -130,8 +130,8 @@ impl Nodes {
         }
         let handle = (self.dial)(address);
         handle.follow(self.detail);
-        let sighting = handle.sighting();
-        self.open.push(Node { address: address.to_owned(), handle, sighting, ahead_us: None });
+        let snapshot = handle.snapshot();
+        self.open.push(Node { address: address.to_owned(), handle, snapshot, ahead_us: None });
     }
 
     pub(super) fn listed(&self) -> &[String] {
@@ -177,15 +177,15 @@ impl Nodes {
 
     /// Returns a precondition that holds while the node keeps its current epoch, term and role.
     pub(super) fn precondition(&self, node: NodeId) -> Option<Precondition> {
-        let report = self.live(node)?.sighting.report()?;
+        let report = self.live(node)?.snapshot.report()?;
         Some(Precondition { epoch: report.epoch, term: report.term?, role: report.role? })
     }
 
     /// Returns the node that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let leads = |node: &Node| {
-            let report = node.sighting.report().filter(|report| report.role == Some(Role::Leader))?;
-            Some((report.term, node.sighting.state.as_ref()?.id))
+            let report = node.snapshot.report().filter(|report| report.role == Some(Role::Leader))?;
+            Some((report.term, node.snapshot.state.as_ref()?.id))
         };
         self.open.iter().filter(|node| node.is_live()).filter_map(leads).max().map(|(_, node)| node)
     }
@@ -193,9 +193,10 @@ impl Nodes {
     /// Returns the newest reported configuration. Before the first report, all nodes count as
     /// voters. If the reports contain no configuration, it is unknown.
     pub(super) fn configuration(&self, all: &[NodeView]) -> Configuration {
-        let is_untold = |node: &Node| node.sighting.report().is_some_and(|report| report.configuration.is_none());
+        let lacks_configuration =
+            |node: &Node| node.snapshot.report().is_some_and(|report| report.configuration.is_none());
         self.configuration.clone().unwrap_or_else(|| {
-            if all.is_empty() || self.open.iter().any(is_untold) {
+            if all.is_empty() || self.open.iter().any(lacks_configuration) {
                 Configuration::unknown()
             } else {
                 Configuration::new(all.iter().map(|node| node.id))
@@ -204,20 +205,20 @@ impl Nodes {
     }
 
     /// Reads the latest state of each connection.
-    pub(super) fn read_sightings(&mut self) {
+    pub(super) fn read_snapshots(&mut self) {
         for node in &mut self.open {
-            let sighting = node.handle.sighting();
+            let snapshot = node.handle.snapshot();
             self.has_changed |=
-                sighting.heard_at != node.sighting.heard_at || sighting.connection != node.sighting.connection;
-            node.sighting = sighting;
+                snapshot.last_seen_at != node.snapshot.last_seen_at || snapshot.connection != node.snapshot.connection;
+            node.snapshot = snapshot;
         }
     }
 
     /// Updates the membership, connects to new members, and closes connections that are no longer
     /// needed.
-    pub(super) fn look(&mut self, at: Instant) {
-        self.read_sightings();
-        self.refuse_foreign(at);
+    pub(super) fn poll(&mut self, at: Instant) {
+        self.read_snapshots();
+        self.close_foreign(at);
         let live = self.open.iter().filter(|node| node.is_live()).filter_map(Node::configuration);
         let known = live.filter(|known| !known.voters().is_empty());
         // Prefer the leader's configuration. A partitioned node may have a later one that will be
@@ -227,32 +228,35 @@ impl Nodes {
             self.configuration = Some(newest.clone());
         }
         // Old handshakes and lagging nodes may still list members that have been removed.
-        let now = self.configuration.clone().unwrap_or_else(Configuration::unknown);
+        let configuration = self.configuration.clone().unwrap_or_else(Configuration::unknown);
         // An external engine's server that has never joined the cluster is not a member.
         let is_polled = self.open.iter().any(|node| node.polled().is_some());
-        let is_outside = |id| now.has_removed(id) || (is_polled && !now.voters().is_empty() && !now.is_member(id));
+        let is_outside = |id| {
+            configuration.has_removed(id)
+                || (is_polled && !configuration.voters().is_empty() && !configuration.is_member(id))
+        };
         let mut wanted = BTreeSet::new();
         for node in &self.open {
-            let of_identity = node.sighting.identity.iter().flat_map(|identity| &identity.members);
-            let of_state = node.sighting.state.iter().flat_map(|state| &state.members);
+            let of_identity = node.snapshot.identity.iter().flat_map(|identity| &identity.members);
+            let of_state = node.snapshot.state.iter().flat_map(|state| &state.members);
             for member in of_identity.chain(of_state).filter(|member| !is_outside(member.id)) {
                 if let Some(address) = &member.control_address {
                     wanted.insert((member.id, address.clone()));
                 }
                 if self.members.len() < observation::MEMBERS_MAX || self.members.contains_key(&member.id) {
                     let known = self.members.entry(member.id).or_insert_with(|| member.clone());
-                    let is_news = if node.polled().is_some() {
+                    let is_authoritative = if node.polled().is_some() {
                         node.is_live() && node.configuration().is_some()
                     } else {
                         member.control_address.is_some()
                     };
-                    if is_news && known != member {
+                    if is_authoritative && known != member {
                         *known = member.clone();
                     }
                 }
             }
         }
-        for state in self.open.iter().filter_map(|node| node.sighting.state.as_ref()) {
+        for state in self.open.iter().filter_map(|node| node.snapshot.state.as_ref()) {
             self.labels.extend(state.labels.iter().cloned());
         }
         self.labels.retain(|id, _| self.members.contains_key(id));
@@ -263,13 +267,13 @@ impl Nodes {
         }
         let gone: Vec<_> = self.members.extract_if(.., |id, _| is_outside(*id)).collect();
         let is_gone = |node: &Node| {
-            let is_place_of = |(_, member): &(NodeId, Member)| member.control_address.as_ref() == Some(&node.address);
-            node.id().is_some_and(|id| now.has_removed(id)) || gone.iter().any(is_place_of)
+            let is_address_of = |(_, member): &(NodeId, Member)| member.control_address.as_ref() == Some(&node.address);
+            node.id().is_some_and(|id| configuration.has_removed(id)) || gone.iter().any(is_address_of)
         };
         self.open.retain(|node| {
             node.is_live() || !is_gone(node) || (!self.labels.is_empty() && self.listed.contains(&node.address))
         });
-        self.drop_doubles();
+        self.close_duplicates();
         self.choose_reporter();
     }
 
@@ -279,17 +283,16 @@ impl Nodes {
         let FollowDetail::Events { every_ms } = self.detail else { return };
         let any = || self.open.iter().filter(|node| node.is_live()).find_map(Node::id);
         let before = self.reporter.filter(|node| self.live(*node).is_some());
-        let now = self.leader().or(before).or_else(any);
-        self.reporter = now;
+        self.reporter = self.leader().or(before).or_else(any);
         for node in &self.open {
-            let reports = now.is_some() && node.id() == now;
+            let reports = self.reporter.is_some() && node.id() == self.reporter;
             node.handle.follow(if reports { FollowDetail::Everything { every_ms } } else { self.detail });
         }
     }
 
     /// Sets the interval at which nodes report their state, if the session subscribes to events.
-    pub(super) fn report_every(&mut self, every: Duration) {
-        let wanted_ms = every.as_millis() as u32;
+    pub(super) fn set_report_interval(&mut self, interval: Duration) {
+        let wanted_ms = interval.as_millis() as u32;
         if let FollowDetail::Events { every_ms } = &mut self.detail
             && std::mem::replace(every_ms, wanted_ms) != wanted_ms
         {
@@ -299,17 +302,17 @@ impl Nodes {
 
     /// Closes the connections to nodes of other clusters, and tries those addresses again from time
     /// to time.
-    fn refuse_foreign(&mut self, now: Instant) {
+    fn close_foreign(&mut self, now: Instant) {
         if self.cluster.is_none() {
             self.cluster = other_clusters::most_common(&self.open);
         }
         let Some(cluster) = &self.cluster else { return };
         let alarms: Vec<_> = self.open.iter().map(|node| other_clusters::alarm(node, &self.open, cluster)).collect();
-        for (place, alarm) in alarms.into_iter().enumerate().rev() {
+        for (index, alarm) in alarms.into_iter().enumerate().rev() {
             if let Some(alarm) = alarm {
-                self.foreign.insert(self.open.remove(place).address, (alarm, now));
-            } else if self.open[place].sighting.connection != ConnectionState::Connecting {
-                self.foreign.remove(&self.open[place].address);
+                self.foreign.insert(self.open.remove(index).address, (alarm, now));
+            } else if self.open[index].snapshot.connection != ConnectionState::Connecting {
+                self.foreign.remove(&self.open[index].address);
             }
         }
         let due = self.foreign.iter().filter(|(_, (_, checked_at))| now - *checked_at > RECHECK_FOREIGN);
@@ -319,7 +322,7 @@ impl Nodes {
     }
 
     /// Closes duplicate connections to each node, keeping the first live one.
-    fn drop_doubles(&mut self) {
+    fn close_duplicates(&mut self) {
         let mut served = BTreeSet::new();
         let live: BTreeSet<_> = self.open.iter().filter(|node| node.is_direct()).filter_map(Node::id).collect();
         self.open.retain(|node| match node.id() {
@@ -335,7 +338,7 @@ impl Nodes {
 
     /// Returns whether the first attempt to connect to any of `addresses` is still in progress.
     pub(super) fn is_connecting(&self, addresses: &[String]) -> bool {
-        let is_connecting = |node: &Node| node.sighting.connection == ConnectionState::Connecting;
+        let is_connecting = |node: &Node| node.snapshot.connection == ConnectionState::Connecting;
         self.open.iter().any(|node| addresses.contains(&node.address) && is_connecting(node))
     }
 
@@ -344,11 +347,11 @@ impl Nodes {
         let attribute = |(address, (alarm, _)): (&String, &(Alarm, Instant))| {
             // Member IDs are unique across clusters only in external engines, which label their
             // members.
-            let is_it = |member: &&Member| {
+            let is_same_member = |member: &&Member| {
                 member.control_address.as_ref() == Some(address)
-                    || member.id == alarm.node && self.labels.contains_key(&member.id)
+                    || (member.id == alarm.node && self.labels.contains_key(&member.id))
             };
-            match self.members.values().find(is_it).filter(|member| self.live(member.id).is_none()) {
+            match self.members.values().find(is_same_member).filter(|member| self.live(member.id).is_none()) {
                 Some(member) => {
                     Alarm::of_kind(member.id, AlarmKind::OtherCluster { is_member: true }, alarm.text.clone())
                 }
@@ -372,7 +375,7 @@ impl Nodes {
             // Estimate the offset of the node's clock, which counts from the node's start. The
             // smallest sample contains the least network delay. Larger samples are blended in
             // slowly to follow drift.
-            if let Some(state) = &node.sighting.state {
+            if let Some(state) = &node.snapshot.state {
                 let sample = now_us.cast_signed().saturating_sub(state.now_us.cast_signed());
                 let epoch = state.report.as_ref().map(|report| report.epoch);
                 let ahead = match node.ahead_us {
@@ -420,25 +423,25 @@ impl Nodes {
         let is_preferred =
             |node: &Node| node.id().and_then(|id| self.live(id)).is_some_and(|best| best.address == node.address);
         let live = self.open.iter().filter(|node| node.is_direct() || is_preferred(node));
-        live.filter_map(|node| node.sighting.state.clone()).collect()
+        live.filter_map(|node| node.snapshot.state.clone()).collect()
     }
 
     /// Returns the bytes transferred over all connections, or `None` if all nodes are in this
     /// process.
     fn bytes(&self) -> Option<u64> {
-        let remote = self.open.iter().map(|node| &node.sighting).filter(|sighting| sighting.is_remote);
-        remote.map(|sighting| sighting.bytes).reduce(u64::saturating_add)
+        let remote = self.open.iter().map(|node| &node.snapshot).filter(|snapshot| snapshot.is_remote);
+        remote.map(|snapshot| snapshot.bytes).reduce(u64::saturating_add)
     }
 
     /// Returns the epoch from a connected node's latest handshake.
-    pub(super) fn greeted(&self, node: NodeId) -> Option<Epoch> {
-        self.live(node)?.sighting.identity.as_ref().map(|identity| identity.epoch)
+    pub(super) fn epoch(&self, node: NodeId) -> Option<Epoch> {
+        self.live(node)?.snapshot.identity.as_ref().map(|identity| identity.epoch)
     }
 
     /// Records that a node acknowledged a crash request, so that its disconnection is shown as a
     /// crash.
     pub(super) fn confirm_crash(&mut self, node: NodeId, now: Instant) {
-        let epoch = self.get(node).and_then(|node| node.sighting.identity.as_ref()).map(|identity| identity.epoch);
+        let epoch = self.get(node).and_then(|node| node.snapshot.identity.as_ref()).map(|identity| identity.epoch);
         if let Some(epoch) = epoch {
             let at_us = self.since_us(now);
             self.crashed.insert(node, (epoch, at_us));
@@ -449,7 +452,7 @@ impl Nodes {
     /// restarted.
     pub(super) fn has_crashed(&self, node: NodeId) -> bool {
         let Some((epoch, _)) = self.crashed.get(&node) else { return false };
-        self.greeted(node) != Some(*epoch)
+        self.epoch(node) != Some(*epoch)
     }
 
     /// Returns a view of each member.
@@ -469,26 +472,26 @@ impl Nodes {
 
     fn view_of(&mut self, id: NodeId, now: Instant) -> NodeView {
         let Some(node) = self.get(id) else { return self.unreached(id, now) };
-        let sighting = node.sighting.clone();
+        let snapshot = node.snapshot.clone();
         let address = node.address.clone();
         self.unreached_since.remove(&id);
-        let identity = sighting.identity.as_deref();
+        let identity = snapshot.identity.as_deref();
         let epoch = identity.map(|identity| identity.epoch);
-        let state = sighting.state.as_deref();
-        let is_present = sighting.report().is_some_and(|report| Some(report.epoch) == epoch);
+        let state = snapshot.state.as_deref();
+        let is_present = snapshot.report().is_some_and(|report| Some(report.epoch) == epoch);
         let run_state = state.map_or(RunState::Starting, |state| state.run_state.clone());
         // Use the node ID from the handshake, even if the report contains a different one.
-        let mut view = NodeView::reported(id, run_state, sighting.report().cloned().unwrap_or_default());
+        let mut view = NodeView::reported(id, run_state, snapshot.report().cloned().unwrap_or_default());
         view.own = state.and_then(|state| state.own.clone()).map(Box::new);
-        let failure = sighting.connection.failure();
-        view.run_state = match sighting.connection {
+        let failure = snapshot.connection.failure();
+        view.run_state = match snapshot.connection {
             ConnectionState::Live if is_present => view.run_state,
             ConnectionState::Live | ConnectionState::Connecting => RunState::Starting,
-            ConnectionState::Lost { why, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
+            ConnectionState::Lost { why: reason, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
                 // The node reported why it halted before it disconnected.
                 (RunState::Halted { .. }, _) if is_present => view.run_state,
                 (_, Some((of, at_us))) if Some(*of) == epoch => RunState::Crashed { at_us: *at_us },
-                _ => RunState::Unreachable { since_us: self.since_us(since), why },
+                _ => RunState::Unreachable { since_us: self.since_us(since), why: reason },
             },
         };
         let age = |at: Instant| now.saturating_duration_since(at).as_micros() as u64;
@@ -498,11 +501,11 @@ impl Nodes {
             view.sent.clone_from(&state.sent);
             view.tail = Arc::clone(&state.tail);
         }
-        view.reach = sighting.is_remote.then(|| Reach {
+        view.reach = snapshot.is_remote.then(|| Reach {
             peer_address: self.peer_address(view.id).unwrap_or_default().to_owned(),
             address,
-            age_us: sighting.heard_at.map(age),
-            round_trip_us: sighting.round_trip_us,
+            age_us: snapshot.last_seen_at.map(age),
+            round_trip_us: snapshot.round_trip_us,
             version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
             chaos: identity.map(|identity| identity.chaos),
             failure,
@@ -517,14 +520,14 @@ impl Nodes {
         let tried = address.as_ref().and_then(|address| self.open.iter().find(|node| node.address == *address));
         let foreign =
             address.as_ref().and_then(|address| self.foreign.get(address)).map(|(alarm, _)| alarm.text.clone());
-        let failure = tried.and_then(|node| node.sighting.connection.failure());
-        let run_state = match (tried.map(|node| &node.sighting.connection), &address) {
-            _ if let Some(why) = foreign => {
+        let failure = tried.and_then(|node| node.snapshot.connection.failure());
+        let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
+            _ if let Some(reason) = foreign => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                RunState::Unreachable { since_us: self.since_us(since), why }
+                RunState::Unreachable { since_us: self.since_us(since), why: reason }
             }
-            (Some(ConnectionState::Lost { why, since, .. }), _) => {
-                RunState::Unreachable { since_us: self.since_us(*since), why: why.clone() }
+            (Some(ConnectionState::Lost { why: reason, since, .. }), _) => {
+                RunState::Unreachable { since_us: self.since_us(*since), why: reason.clone() }
             }
             _ if let Some(other) =
                 tried.filter(|node| node.polled().is_some() && !node.is_shared()).and_then(Node::id) =>
@@ -539,12 +542,12 @@ impl Nodes {
             (None, None) if self.labels.contains_key(&id) && self.is_connecting(&self.listed) => RunState::Connecting,
             (None, None) => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                let why = match self.labels.get(&id).and_then(|label| label.awaited_at.as_ref()) {
+                let reason = match self.labels.get(&id).and_then(|label| label.awaited_at.as_ref()) {
                     Some(address) => format!("it was added with the peer address {address}, and has not joined"),
                     None if self.labels.contains_key(&id) => "no endpoint is known to lead to it".to_owned(),
                     None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
-                RunState::Unreachable { since_us: self.since_us(since), why }
+                RunState::Unreachable { since_us: self.since_us(since), why: reason }
             }
         };
         let reach = Reach {
@@ -558,7 +561,7 @@ impl Nodes {
 
     /// Returns whether a node's latest report was made after `moment`.
     pub(super) fn is_current(&self, node: NodeId, moment: Instant) -> bool {
-        self.live(node).and_then(|node| node.sighting.current_at).is_some_and(|at| at > moment)
+        self.live(node).and_then(|node| node.snapshot.current_at).is_some_and(|at| at > moment)
     }
 
     /// Returns the session's network throughput, or `None` if all nodes are in this process.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::conditions::{self, Wait};
-use super::pending::Wanted;
-use super::requests::{Answers, Ask, refusals, together};
+use super::pending::Goal;
+use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::Members;
-use super::{ANSWER_WITHIN, Hub, availability};
+use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{NodeReply, Precondition};
 use crate::model::grammar::Grammar;
 use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
@@ -20,44 +20,44 @@ use crate::model::{
     SimulationOperation, Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
-use crate::session::member::Answered;
+use crate::session::member::ReplyResult;
 use crate::util::mutants::mutant;
 
 /// The timeout for a leadership transfer. It is long because the leader measures its own deadline
 /// in cluster time, which may be slowed down.
-const TRANSFER_WITHIN: Duration = Duration::from_mins(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The timeout for a node to start or to exit.
-const STARTS_WITHIN: Duration = Duration::from_mins(1);
+const PROCESS_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The state of an operation immediately after it was started.
 pub(super) enum Progress {
     /// The operation is complete, with this message for the user.
     Done(String),
     /// The operation is still running, and will be answered later.
-    Later,
+    Pending,
 }
 
-pub(super) type Begun = Result<Progress, Refused>;
+pub(super) type StartResult = Result<Progress, Refused>;
 
 impl Hub {
-    pub(super) fn operate(&mut self, request: Request) {
-        let Request { id, operation, within } = request;
+    pub(super) fn execute(&mut self, request: Request) {
+        let Request { id, operation, within: timeout } = request;
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
         if !is_client || tracing::enabled!(tracing::Level::DEBUG) {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
         }
-        let allowed = self.allowed(&operation);
+        let allowed = self.check_allowed(&operation);
         // Scoring a forecast requires node events, which external engines do not report.
         if allowed.is_ok() && !is_client && !self.publisher.latest().is_polled() {
             let expected = self.publisher.begin_forecast(id, &operation);
             if let Some(past) = expected {
-                self.tell_forecast(&past);
+                self.emit_forecast(&past);
             }
         }
-        let begun = allowed.and_then(|()| self.begin(id, operation, within));
+        let begun = allowed.and_then(|()| self.begin(id, operation, timeout));
         match begun {
-            Ok(Progress::Later) => {}
+            Ok(Progress::Pending) => {}
             Ok(Progress::Done(done)) => {
                 self.publish();
                 self.answer(id, Answer::Done(done));
@@ -66,30 +66,30 @@ impl Hub {
         }
     }
 
-    fn allowed(&self, operation: &Operation) -> Result<(), Refused> {
-        if let Can::No(why) = policy::can(operation, &self.capabilities) {
-            return Err(Refused::new(RefusalCode::Unsupported, why));
+    fn check_allowed(&self, operation: &Operation) -> Result<(), Refused> {
+        if let Can::No(reason) = policy::can(operation, &self.capabilities) {
+            return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
         let needed = policy::of(operation).armed_for();
         if self.mode().allows(needed) {
             return Ok(());
         }
         let word = if needed == Access::Chaos { "drill" } else { "operate" };
-        let why = format!("read-only: arm first, for example `arm {word} 15m reason`");
-        Err(Refused::new(RefusalCode::NotArmed, why))
+        let reason = format!("read-only: arm first, for example `arm {word} 15m reason`");
+        Err(Refused::new(RefusalCode::NotArmed, reason))
     }
 
-    fn begin(&mut self, id: OperationId, operation: Operation, within: Option<Duration>) -> Begun {
+    fn begin(&mut self, id: OperationId, operation: Operation, timeout: Option<Duration>) -> StartResult {
         match operation {
             Operation::Submit { command, via } => {
-                self.members().known(via)?;
+                self.members().check_member(via)?;
                 let clients = self.clients.clone();
-                self.events.responder(id).spawn(async move { clients.submit(command, via, within).await });
+                self.events.responder(id).spawn(async move { clients.submit(command, via, timeout).await });
             }
             Operation::Read { query, via, level } => {
-                self.members().known(via)?;
+                self.members().check_member(via)?;
                 let clients = self.clients.clone();
-                self.events.responder(id).spawn(async move { clients.read(query, via, level, within).await });
+                self.events.responder(id).spawn(async move { clients.read(query, via, level, timeout).await });
             }
             Operation::Crash(target) => {
                 return mutant!("skip_crash", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
@@ -111,12 +111,12 @@ impl Hub {
             Operation::Members(operation) => return self.change_members(id, &operation),
             Operation::Load { per_second, duration_us } => return Ok(self.start_load(id, per_second, duration_us)),
             Operation::LoadStop => {
-                let ran = self.end_load();
+                let ran = self.stop_load();
                 return Ok(Progress::Done(if ran { "the load has stopped" } else { "no load was running" }.into()));
             }
             Operation::Wait { condition, timeout_us } => {
                 self.publish();
-                if let Some(refused) = conditions::never(condition, &self.publisher.latest()) {
+                if let Some(refused) = conditions::impossible(condition, &self.publisher.latest()) {
                     return Err(refused);
                 }
                 let timeout = Duration::from_micros(timeout_us);
@@ -137,7 +137,7 @@ impl Hub {
             // The main loop handles `Quit`.
             Operation::Quit => {}
         }
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
     pub(super) fn members(&self) -> Members {
@@ -157,7 +157,7 @@ impl Hub {
         self.publisher.latest().node(node).is_some_and(|view| availability::is_down(&view.run_state))
     }
 
-    fn crash(&mut self, id: OperationId, target: Target) -> Begun {
+    fn crash(&mut self, id: OperationId, target: Target) -> StartResult {
         self.publish();
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| !self.is_down(*node));
@@ -169,39 +169,39 @@ impl Hub {
             for node in &nodes {
                 processes.kill(*node);
             }
-            self.pending.add_transition(id, nodes, Wanted::Down(self.clock.now() + STARTS_WITHIN));
+            self.pending.add_transition(id, nodes, Goal::Down(self.clock.now() + PROCESS_TIMEOUT));
             self.publish();
-            return Ok(Progress::Later);
+            return Ok(Progress::Pending);
         }
-        let asks = nodes.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
-        let asked = self.ask_nodes(asks.collect(), ANSWER_WITHIN);
-        self.later(asked, move |hub, answers| {
+        let requests = nodes.iter().map(|node| (*node, ControlRequest::Crash, preconditions.get(node).copied()));
+        let sent = self.send_all(requests.collect(), REQUEST_TIMEOUT);
+        self.spawn_then(sent, move |hub, replies| {
             // A node may crash before it can send its reply.
-            let crashed = |answer: &Answered| match answer {
+            let crashed = |answer: &ReplyResult| match answer {
                 Ok(reply) => matches!(reply, NodeReply::Done(_)),
                 Err(error) => error.maybe_acted,
             };
             let now = hub.clock.now();
-            let (gone, not): (Answers, Answers) = answers.into_iter().partition(|(_, answer)| crashed(answer));
+            let (gone, failed): (Replies, Replies) = replies.into_iter().partition(|(_, answer)| crashed(answer));
             for (node, _) in &gone {
                 hub.nodes.confirm_crash(*node, now);
             }
-            let refused = together(&refusals(&not));
+            let refused = combine_errors(&refusals(&failed));
             let nodes: Vec<_> = gone.iter().map(|(node, _)| *node).collect();
-            match (nodes.is_empty(), not.is_empty()) {
+            match (nodes.is_empty(), failed.is_empty()) {
                 (true, _) => hub.answer(id, refused.into()),
                 (false, true) => {
-                    hub.pending.add_transition(id, nodes, Wanted::Gone(now + ANSWER_WITHIN));
+                    hub.pending.add_transition(id, nodes, Goal::Disconnected(now + REQUEST_TIMEOUT));
                 }
                 (false, false) => {
                     hub.answer(id, Answer::Done(format!("{} crashed; failed on {refused}", format_node_ids(&nodes))));
                 }
             }
         });
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
-    fn restart(&mut self, id: OperationId, target: Target) -> Begun {
+    fn restart(&mut self, id: OperationId, target: Target) -> StartResult {
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| self.is_down(*node));
         if nodes.is_empty() {
@@ -214,18 +214,18 @@ impl Hub {
         }
         self.complete_crashes(&nodes);
         for node in &nodes {
-            let identity = self.nodes.get(*node).and_then(|node| node.sighting.identity.as_ref());
+            let identity = self.nodes.get(*node).and_then(|node| node.snapshot.identity.as_ref());
             let epoch = identity.map(|identity| identity.epoch);
             if let Some(processes) = self.launcher.process_control() {
                 processes.restart(*node, epoch);
             }
         }
-        self.pending.add_transition(id, nodes, Wanted::Up(self.clock.now() + STARTS_WITHIN));
+        self.pending.add_transition(id, nodes, Goal::Up(self.clock.now() + PROCESS_TIMEOUT));
         self.publish();
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
-    fn pause(&mut self, target: Target, pause: bool) -> Begun {
+    fn pause(&mut self, target: Target, pause: bool) -> StartResult {
         let mut nodes = self.members().targets(target)?;
         nodes.retain(|node| self.launcher.is_alive(*node));
         if nodes.is_empty() {
@@ -241,40 +241,40 @@ impl Hub {
             return Ok(Progress::Done(format!("{names} is paused")));
         }
         // The nodes' fault leases may have expired during the pause.
-        self.own.put_again(|node| nodes.contains(&node));
+        self.faults.schedule_reinstall(|node| nodes.contains(&node));
         Ok(Progress::Done(format!("{names} resumes")))
     }
 
     /// Starts a leadership transfer. The leader replies when another node has taken over, or when
     /// its deadline expires.
-    fn transfer(&mut self, id: OperationId, to: Option<NodeId>) -> Begun {
-        self.members().known(to)?;
-        let asks: Vec<Ask> = self
+    fn transfer(&mut self, id: OperationId, to: Option<NodeId>) -> StartResult {
+        self.members().check_member(to)?;
+        let requests: Vec<AddressedRequest> = self
             .members()
             .targets(Target::Leader)?
             .into_iter()
             .map(|leader| (leader, ControlRequest::Transfer { to }, self.nodes.precondition(leader)))
             .collect();
-        let asked = self.ask_nodes(asks, TRANSFER_WITHIN);
-        self.later(asked, move |hub, answers: Answers| {
-            let refused = refusals(&answers);
-            let until = hub.clock.now() + ANSWER_WITHIN;
-            let wanted = match together(&refused) {
-                _ if refused.is_empty() => Wanted::Succeeded(until),
-                unconfirmed if unconfirmed.may_take_effect() => Wanted::PerhapsSucceeded(until),
+        let sent = self.send_all(requests, TRANSFER_TIMEOUT);
+        self.spawn_then(sent, move |hub, replies: Replies| {
+            let refused = refusals(&replies);
+            let until = hub.clock.now() + REQUEST_TIMEOUT;
+            let goal = match combine_errors(&refused) {
+                _ if refused.is_empty() => Goal::Transferred(until),
+                unconfirmed if unconfirmed.may_take_effect() => Goal::MaybeTransferred(until),
                 refused => return hub.answer(id, refused.into()),
             };
-            hub.pending.add_transition(id, answers.iter().map(|(node, _)| *node).collect(), wanted);
+            hub.pending.add_transition(id, replies.iter().map(|(node, _)| *node).collect(), goal);
             hub.publish();
         });
-        Ok(Progress::Later)
+        Ok(Progress::Pending)
     }
 
     fn set_stopped(&mut self, stopped: bool) -> Progress {
         self.stop_clock(stopped);
-        let what = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
-        self.tell(ClusterEventKind::Clock { what: what.into() });
-        Progress::Done(what.into())
+        let text = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
+        self.emit(ClusterEventKind::Clock { what: text.into() });
+        Progress::Done(text.into())
     }
 
     /// Stops or resumes the cluster clock.
@@ -283,16 +283,16 @@ impl Hub {
             clock.set_stopped(stopped);
         }
         if !stopped {
-            self.own.put_again(|_| true);
+            self.faults.schedule_reinstall(|_| true);
         }
     }
 
-    fn set_pace(&mut self, pace: Pace) -> Begun {
+    fn set_pace(&mut self, pace: Pace) -> StartResult {
         if let Some(clock) = self.launcher.clock_control() {
-            clock.set_pace(pace).map_err(|why| Refused::new(RefusalCode::OutOfBounds, why))?;
+            clock.set_pace(pace).map_err(|reason| Refused::new(RefusalCode::OutOfBounds, reason))?;
         }
-        let what = format!("{CLOCK_PACE} {pace}");
-        self.tell(ClusterEventKind::Clock { what: what.clone() });
-        Ok(Progress::Done(what))
+        let text = format!("{CLOCK_PACE} {pace}");
+        self.emit(ClusterEventKind::Clock { what: text.clone() });
+        Ok(Progress::Done(text))
     }
 }

@@ -9,7 +9,7 @@ use crate::transport::cluster_id;
 type Cluster = (u128, String);
 
 fn cluster_of(node: &Node) -> Option<&Cluster> {
-    node.sighting.identity.as_ref()?.cluster.as_ref()
+    node.snapshot.identity.as_ref()?.cluster.as_ref()
 }
 
 /// Returns the number of connected nodes in the same cluster as `node`, and the number of members
@@ -31,17 +31,17 @@ pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
 fn has_split_off(node: &Node, all: &[Node]) -> bool {
     let leads = |node: &Node| {
         let report = node
-            .sighting
+            .snapshot
             .report()
             .filter(|it| node.is_live() && it.role == Some(Role::Leader) && it.vitals.polling.is_some())?;
         Some((node.id()?, report.configuration.clone()?))
     };
-    let Some((id, own)) = leads(node) else { return false };
+    let Some((id, ours)) = leads(node) else { return false };
     all.iter().filter_map(leads).any(|(leader, theirs)| {
         let follows = |voter: NodeId| {
             let mut reports =
-                all.iter().filter(|it| it.is_live() && it.id() == Some(voter)).filter_map(|it| it.sighting.report());
-            !own.is_member(voter) && reports.any(|report| report.leader == Some(leader))
+                all.iter().filter(|it| it.is_live() && it.id() == Some(voter)).filter_map(|it| it.snapshot.report());
+            !ours.is_member(voter) && reports.any(|report| report.leader == Some(leader))
         };
         leader != id && theirs.is_member(id) && theirs.is_majority(follows)
     })
@@ -52,13 +52,13 @@ fn has_split_off(node: &Node, all: &[Node]) -> bool {
 fn is_outsider(node: &Node, all: &[Node]) -> bool {
     fn voters(node: &Node) -> Option<&[NodeId]> {
         // Without a leader, the reported member list may be a guess.
-        let has_leader = node.sighting.report()?.leader.is_some() && node.sighting.report()?.term.is_some();
+        let has_leader = node.snapshot.report()?.leader.is_some() && node.snapshot.report()?.term.is_some();
         (node.is_live() && node.polled().is_some() && has_leader).then_some(node.configuration()?.voters())
     }
-    let Some(own) = voters(node) else { return false };
+    let Some(ours) = voters(node) else { return false };
     let lists = || all.iter().rev().filter_map(voters);
     let usual = lists().max_by_key(|list| (lists().filter(|other| other == list).count(), list.len()));
-    usual.is_some_and(|usual| own.iter().all(|voter| !usual.contains(voter)))
+    usual.is_some_and(|usual| ours.iter().all(|voter| !usual.contains(voter)))
 }
 
 /// Returns an alarm if the cluster has far fewer members than the user gave addresses. This happens
@@ -68,8 +68,8 @@ fn is_outsider(node: &Node, all: &[Node]) -> bool {
 /// small groups and recovered single-node clusters are normal.
 pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
     let live = || all.iter().filter(|node| node.is_live());
-    let leader = live().find(|node| node.sighting.report().is_some_and(|report| report.role == Some(Role::Leader)))?;
-    let report = leader.sighting.report().filter(|it| it.vitals.polling.is_some() && it.vitals.database.is_some())?;
+    let leader = live().find(|node| node.snapshot.report().is_some_and(|report| report.role == Some(Role::Leader)))?;
+    let report = leader.snapshot.report().filter(|it| it.vitals.polling.is_some() && it.vitals.database.is_some())?;
     let members = report.configuration.as_ref()?.voters().len();
     let is_lost = |node: &&Node| given.contains(&node.address) && node.id().is_none();
     let lost: Vec<_> = all.iter().filter(is_lost).map(|node| node.address.as_str()).collect();

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::availability::is_down;
 use super::conditions::{self, Wait};
-use super::{Hub, VIEW_EVERY};
+use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
 use crate::model::{Answer, ClusterEvent, OperationId, RefusalCode, Refused, RunState, Topic, narrate};
 use crate::raft::{NodeId, format_node_ids};
@@ -15,7 +15,7 @@ use crate::session::member::MemberState;
 use crate::util::units::duration;
 
 /// How long a status request waits for a report from a running node.
-const STATUS_WITHIN: Duration = Duration::from_millis(1_500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The maximum length of a step, in microseconds of cluster time. It exceeds a typical election
 /// timeout.
@@ -27,7 +27,7 @@ pub(super) struct PendingOperations {
     waits: Vec<Wait>,
     steps: Vec<Step>,
     statuses: Vec<StatusRequest>,
-    transitions: Vec<Pending>,
+    transitions: Vec<Transition>,
 }
 
 /// A `status` or `why` operation that is waiting for fresh reports.
@@ -45,27 +45,27 @@ struct Step {
 }
 
 /// A crash, restart or leadership transfer that has not completed yet.
-struct Pending {
+struct Transition {
     id: OperationId,
     nodes: Vec<NodeId>,
-    wanted: Wanted,
+    goal: Goal,
 }
 
 /// The state that completes a crash, restart or leadership transfer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(super) enum Goal {
     /// The launcher is killing the nodes, which must exit by this deadline.
     Down(Instant),
     /// The nodes have acknowledged a crash request, and must disconnect by this deadline.
-    Gone(Instant),
+    Disconnected(Instant),
     /// The launcher is starting the nodes, which must be running by this deadline.
     Up(Instant),
     /// The leader has confirmed the transfer. The new leader's report is awaited until this
     /// deadline.
-    Succeeded(Instant),
+    Transferred(Instant),
     /// The leader has not confirmed the transfer, but a new leader may still appear by this
     /// deadline.
-    PerhapsSucceeded(Instant),
+    MaybeTransferred(Instant),
 }
 
 impl PendingOperations {
@@ -77,8 +77,8 @@ impl PendingOperations {
         self.statuses.push(StatusRequest { id, requested_at, topic });
     }
 
-    pub(super) fn add_transition(&mut self, id: OperationId, nodes: Vec<NodeId>, wanted: Wanted) {
-        self.transitions.push(Pending { id, nodes, wanted });
+    pub(super) fn add_transition(&mut self, id: OperationId, nodes: Vec<NodeId>, goal: Goal) {
+        self.transitions.push(Transition { id, nodes, goal });
     }
 
     /// Returns whether a pending operation needs the view to be updated at the highest rate.
@@ -94,20 +94,20 @@ impl PendingOperations {
 
 impl Hub {
     /// Answers each status request once all running nodes have reported since it was made, so that
-    /// it includes all earlier writes. An unresponsive node is awaited for [`STATUS_WITHIN`].
-    pub(super) fn settle_statuses(&mut self) {
+    /// it includes all earlier writes. An unresponsive node is awaited for [`STATUS_TIMEOUT`].
+    pub(super) fn resolve_statuses(&mut self) {
         if self.pending.statuses.is_empty() {
             return;
         }
         let now = self.clock.now();
         let view = self.publisher.latest();
         // Nodes send no new reports while the clock is stopped, so wait only briefly.
-        let within = if view.stopped { VIEW_EVERY } else { STATUS_WITHIN };
+        let timeout = if view.stopped { VIEW_INTERVAL } else { STATUS_TIMEOUT };
         let running: Vec<_> = view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id).collect();
         let has_journals = !self.awaits_journals();
         let (ready, waiting): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.pending.statuses).into_iter().partition(|status| {
-                now.saturating_duration_since(status.requested_at) >= within
+                now.saturating_duration_since(status.requested_at) >= timeout
                     || (has_journals && running.iter().all(|node| self.nodes.is_current(*node, status.requested_at)))
             });
         self.pending.statuses = waiting;
@@ -130,7 +130,7 @@ impl Hub {
         }
     }
 
-    pub(super) fn settle_waits(&mut self) {
+    pub(super) fn resolve_waits(&mut self) {
         if self.pending.waits.is_empty() {
             return;
         }
@@ -138,13 +138,13 @@ impl Hub {
         // While the clock is stopped, old reports are still current.
         let fresh = |node: NodeId, moment: Instant| view.stopped || self.nodes.is_current(node, moment);
         let now = self.clock.now();
-        for (id, answer) in conditions::settle(&mut self.pending.waits, &view, now, fresh) {
+        for (id, answer) in conditions::resolve(&mut self.pending.waits, &view, now, fresh) {
             self.answer(id, answer);
         }
     }
 
     /// Answers the crashes, restarts and leadership transfers that have completed or timed out.
-    pub(super) fn settle_pending(&mut self) {
+    pub(super) fn resolve_transitions(&mut self) {
         if self.pending.transitions.is_empty() {
             return;
         }
@@ -158,40 +158,40 @@ impl Hub {
             let names = format_node_ids(&pending.nodes);
             let has_ended =
                 |(node, state): (NodeId, Option<&RunState>)| state.is_some_and(is_down) && !launcher.is_alive(node);
-            let answer = match pending.wanted {
-                Wanted::Down(_) if states().all(has_ended) => Answer::Done(format!("{names} crashed")),
-                Wanted::Gone(_) if pending.nodes.iter().all(|node| nodes.has_crashed(*node)) => {
+            let answer = match pending.goal {
+                Goal::Down(_) if states().all(has_ended) => Answer::Done(format!("{names} crashed")),
+                Goal::Disconnected(_) if pending.nodes.iter().all(|node| nodes.has_crashed(*node)) => {
                     Answer::Done(format!("{names} crashed"))
                 }
-                Wanted::Gone(until) if now >= until => {
-                    let why = format!("{names} confirmed the crash but is still responding");
-                    Refused::new(RefusalCode::AlreadyRunning, why).into()
+                Goal::Disconnected(until) if now >= until => {
+                    let reason = format!("{names} confirmed the crash but is still responding");
+                    Refused::new(RefusalCode::AlreadyRunning, reason).into()
                 }
                 // The processes have exited, although the view does not show it.
-                Wanted::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
+                Goal::Down(until) if now >= until && pending.nodes.iter().all(|node| !launcher.is_alive(*node)) => {
                     Answer::Done(format!("{names} crashed"))
                 }
-                Wanted::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not exited yet") },
-                Wanted::Down(_) | Wanted::Gone(_) => return true,
-                Wanted::Succeeded(until) | Wanted::PerhapsSucceeded(until) => match nodes.leader() {
+                Goal::Down(until) if now >= until => Answer::TimedOut { why: format!("{names} has not exited yet") },
+                Goal::Down(_) | Goal::Disconnected(_) => return true,
+                Goal::Transferred(until) | Goal::MaybeTransferred(until) => match nodes.leader() {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
-                    _ if pending.wanted == Wanted::PerhapsSucceeded(until) => Answer::TimedOut {
+                    _ if pending.goal == Goal::MaybeTransferred(until) => Answer::TimedOut {
                         why: format!(
                             "no node has taken over from {names} yet, but the transfer may still complete; see `status`"
                         ),
                     },
                     _ => Answer::Done(format!("{names} has transferred leadership")),
                 },
-                Wanted::Up(until) => {
+                Goal::Up(until) => {
                     let failed = states().filter(|(node, _)| !launcher.is_alive(*node));
                     let failed = failed.filter_map(|(node, state)| match state {
-                        Some(RunState::Halted { why }) => Some((node, why.clone())),
+                        Some(RunState::Halted { why: reason }) => Some((node, reason.clone())),
                         Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
                         _ => None,
                     });
-                    if let Some((node, why)) = failed.into_iter().next() {
-                        Refused::new(RefusalCode::Halted, format!("{node} halted: {why}")).into()
+                    if let Some((node, reason)) = failed.into_iter().next() {
+                        Refused::new(RefusalCode::Halted, format!("{node} halted: {reason}")).into()
                     } else if states().all(|(_, state)| state == Some(&RunState::Running)) {
                         let verb = if pending.nodes.len() == 1 { "is" } else { "are" };
                         Answer::Done(format!("{names} {verb} running"))
@@ -217,8 +217,8 @@ impl Hub {
     /// Answers the pending crashes of nodes that are about to restart. Those operations would
     /// otherwise see the nodes running again, and time out.
     pub(super) fn complete_crashes(&mut self, nodes: &[NodeId]) {
-        let is_overtaken = |pending: &mut Pending| {
-            matches!(pending.wanted, Wanted::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
+        let is_overtaken = |pending: &mut Transition| {
+            matches!(pending.goal, Goal::Down(_)) && pending.nodes.iter().any(|node| nodes.contains(node))
         };
         for crash in self.pending.transitions.extract_if(.., is_overtaken).collect::<Vec<_>>() {
             self.answer(crash.id, Answer::Done(format!("{} crashed", format_node_ids(&crash.nodes))));
@@ -238,20 +238,20 @@ impl Hub {
     }
 
     /// Completes all steps if an event occurred, a message was sent, or the time limit was reached.
-    pub(super) fn settle_steps(&mut self, has_happened: bool) {
+    pub(super) fn resolve_steps(&mut self, has_progress: bool) {
         let Some(first) = self.pending.steps.first() else { return };
         let (now_us, is_stopped) = self.clock.cluster_now();
         let passed_us = now_us.saturating_sub(first.began_us);
         let has_sent = |state: &Arc<MemberState>| state.sent.iter().any(|message| message.sent_us > first.began_us);
-        let has_happened = has_happened || self.nodes.states().iter().any(has_sent);
-        if !has_happened && !is_stopped && passed_us < STEP_US_MAX {
+        let has_progress = has_progress || self.nodes.states().iter().any(has_sent);
+        if !has_progress && !is_stopped && passed_us < STEP_US_MAX {
             return;
         }
         self.stop_clock(true);
         self.publish();
-        let but = if has_happened { "" } else { " in which nothing happened" };
+        let suffix = if has_progress { "" } else { " in which nothing happened" };
         for Step { id, .. } in std::mem::take(&mut self.pending.steps) {
-            self.answer(id, Answer::Done(format!("stopped after {}{but}", duration(passed_us / 1_000 * 1_000))));
+            self.answer(id, Answer::Done(format!("stopped after {}{suffix}", duration(passed_us / 1_000 * 1_000))));
         }
     }
 }

@@ -19,28 +19,28 @@ use crate::util::sync::lock;
 use crate::util::units::seconds;
 
 /// The session's safety checker, shared with its clients.
-pub(super) type SharedJudge = Arc<Mutex<LiveChecker>>;
+pub(super) type SharedChecker = Arc<Mutex<LiveChecker>>;
 
 /// Runs the live safety checker of a session.
 #[derive(Default)]
 pub(super) struct SafetyMonitor {
-    judge: SharedJudge,
+    checker: SharedChecker,
     /// The rules whose violation has already been emitted as an event.
     announced: BTreeSet<SafetyRule>,
 }
 
 impl SafetyMonitor {
-    pub(super) const fn judge(&self) -> &SharedJudge {
-        &self.judge
+    pub(super) const fn checker(&self) -> &SharedChecker {
+        &self.checker
     }
 
     /// Passes each node's latest report to the checker, including the final reports of stopped nodes.
     pub(super) fn record_reports(&self, nodes: &Nodes, now_us: u64) {
-        let mut judge = lock(&self.judge);
-        judge.set_now(now_us);
-        judge.retain_roles(|node| nodes.direct(node).is_some());
+        let mut checker = lock(&self.checker);
+        checker.set_now(now_us);
+        checker.retain_roles(|node| nodes.direct(node).is_some());
         for node in nodes.all().iter().filter(|node| node.is_direct()) {
-            if let Some(state) = &node.sighting.state
+            if let Some(state) = &node.snapshot.state
                 && let (Some(polled), Some(report)) = (&state.polled, &state.report)
                 && let Some(term) = report.term
             {
@@ -52,17 +52,17 @@ impl SafetyMonitor {
                     term,
                     commit: report.commit,
                 };
-                judge.position(state.id, &position);
+                checker.position(state.id, &position);
             }
         }
-        for state in nodes.all().iter().filter_map(|node| node.sighting.state.as_deref()) {
+        for state in nodes.all().iter().filter_map(|node| node.snapshot.state.as_deref()) {
             for alarm in &state.alarms {
                 if let AlarmKind::Violation { evidence } = &alarm.kind {
-                    judge.record_halt(alarm.about, evidence);
+                    checker.record_halt(alarm.about, evidence);
                 }
             }
             if let Some(own) = &state.own {
-                judge.report(&SafetyReport {
+                checker.report(&SafetyReport {
                     status: &own.status,
                     log_hashes: &own.facts.hashes,
                     acknowledged: own.facts.acknowledged,
@@ -75,13 +75,13 @@ impl SafetyMonitor {
     /// Passes a node's event to the checker.
     pub(super) fn record_event(&self, event: &ClusterEvent) {
         if let ClusterEventKind::Node { node, event } = &event.what {
-            lock(&self.judge).event(*node, event);
+            lock(&self.checker).event(*node, event);
         }
     }
 }
 
 /// Passes the result of a client operation to the checker.
-pub(super) fn record_result(judge: &SharedJudge, invoked: Invocation, answer: &Answer) {
+pub(super) fn record_result(checker: &SharedChecker, invoked: Invocation, answer: &Answer) {
     let (end, node) = match answer {
         Answer::Client { outcome, node, .. } => {
             let end = match outcome {
@@ -102,30 +102,31 @@ pub(super) fn record_result(judge: &SharedJudge, invoked: Invocation, answer: &A
             (OperationEnd::Unknown, None)
         }
     };
-    lock(judge).ended(invoked, &end, node);
+    lock(checker).ended(invoked, &end, node);
 }
 
 /// Returns the verdicts of the safety rules, noting any nodes whose reports are missing.
-fn board(judge: &SharedJudge, view: &ClusterView) -> SafetyView {
-    let unheard: Vec<_> = view.nodes.iter().filter_map(|node| Some((node.id, unheard_us(view, node)?))).collect();
-    let missing = match unheard.as_slice() {
+fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
+    let missing_reports: Vec<_> =
+        view.nodes.iter().filter_map(|node| Some((node.id, report_gap_us(view, node)?))).collect();
+    let missing = match missing_reports.as_slice() {
         [] => None,
         [first @ .., (last, _)] => {
             let names = |nodes: &[(NodeId, u64)]| nodes.iter().map(|(node, _)| node.to_string()).collect::<Vec<_>>();
             let first = names(first).join(", ");
-            let who = if first.is_empty() { last.to_string() } else { format!("{first} and {last}") };
-            let longest = unheard.iter().map(|(_, us)| *us).max().filter(|us| *us >= 1_000_000);
+            let node_list = if first.is_empty() { last.to_string() } else { format!("{first} and {last}") };
+            let longest = missing_reports.iter().map(|(_, us)| *us).max().filter(|us| *us >= 1_000_000);
             let since = longest.map_or_else(String::new, |us| format!(" for {}", seconds(us)));
-            Some(format!("no reports from {who}{since}"))
+            Some(format!("no reports from {node_list}{since}"))
         }
     };
     let members = view.nodes.len();
-    lock(judge).view(ReportCoverage { missing, covered: members - unheard.len(), members })
+    lock(checker).view(ReportCoverage { missing, covered: members - missing_reports.len(), members })
 }
 
 /// Returns how many microseconds a possibly running node has gone without reporting, or `None` if
 /// no report is overdue.
-fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
+fn report_gap_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let reach = node.reach.as_ref()?;
     if view.stopped
         || matches!(
@@ -140,15 +141,15 @@ fn unheard_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
 
 impl Hub {
     /// Adds the safety verdicts to a view. Each violation also raises an alarm and emits an event.
-    pub(super) fn add_board(&mut self, view: &mut ClusterView) {
-        view.safety = board(&self.safety.judge, view);
+    pub(super) fn add_safety(&mut self, view: &mut ClusterView) {
+        view.safety = safety_view(&self.safety.checker, view);
         for line in view.safety.violations() {
             let SafetyVerdict::Violated { evidence, node, at_us } = &line.verdict else { continue };
-            let anybody = || view.leader().or_else(|| view.nodes.first()).map(|node| node.id);
-            let Some(node) = node.or_else(anybody) else { continue };
+            let fallback = || view.leader().or_else(|| view.nodes.first()).map(|node| node.id);
+            let Some(node) = node.or_else(fallback) else { continue };
             if self.safety.announced.insert(line.rule) {
                 let note = format!("SAFETY VIOLATED, {}: {evidence}", line.rule.name());
-                self.tell(ClusterEventKind::Note { node, note });
+                self.emit(ClusterEventKind::Note { node, note });
             }
             let text = format!("{evidence}: this is a safety violation; stop the cluster and keep its disks and logs");
             // A violation is never cleared, so its alarm bypasses the alarm log.

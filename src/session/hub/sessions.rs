@@ -23,21 +23,21 @@ const IDLE_US: u64 = SessionLimits::DEFAULT.idle.as_micros() as u64 / 2;
 
 /// How long client sessions stay disabled after the cluster reports that it does not support them,
 /// in microseconds of cluster time.
-const WITHOUT_US: u64 = 10_000_000;
+const DISABLED_US: u64 = 10_000_000;
 
 /// Holds the current client session, if one is open.
 #[derive(Default)]
 pub(super) struct ClientSessions {
-    present: Mutex<Present>,
+    current: Mutex<Current>,
     /// Locked while a client session is being opened, so that only one is opened at a time.
     pub(super) opening: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
-struct Present {
+struct Current {
     session: Option<Arc<ClientSession>>,
     /// No attempt is made to open a client session before this time.
-    without_until_us: u64,
+    disabled_until_us: u64,
 }
 
 struct ClientSession {
@@ -53,73 +53,73 @@ struct Numbers {
 }
 
 /// The result of requesting a sequence number for a command.
-pub(super) enum Place {
+pub(super) enum Assignment {
     /// The command has a sequence number in the current session.
-    Numbered(Numbered),
+    Sequence(Sequence),
     /// The command must be sent without a session, because some member does not support sessions.
-    Without,
+    Disabled,
     /// A session must be opened first.
     NotOpen,
 }
 
 /// A command's sequence number. The nodes cache the command's reply until this value is dropped and
 /// a later command reports that.
-pub(super) struct Numbered {
+pub(super) struct Sequence {
     session: Arc<ClientSession>,
     stamp: Stamp,
 }
 
 impl ClientSessions {
     /// Assigns a sequence number to a command that is about to be sent.
-    pub(super) fn place(&self, now_us: u64) -> Place {
-        let present = lock(&self.present);
-        let Some(session) = &present.session else {
-            return if now_us < present.without_until_us { Place::Without } else { Place::NotOpen };
+    pub(super) fn assign(&self, now_us: u64) -> Assignment {
+        let current = lock(&self.current);
+        let Some(session) = &current.session else {
+            return if now_us < current.disabled_until_us { Assignment::Disabled } else { Assignment::NotOpen };
         };
         let mut numbers = lock(&session.numbers);
         let unanswered = numbers.waiting.iter().next().map_or(numbers.last + 1, |(first, ())| first);
         let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
         if is_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
-            return Place::NotOpen;
+            return Assignment::NotOpen;
         }
         numbers.used_us = now_us;
         numbers.last += 1;
         let number = numbers.last;
         numbers.waiting.insert(number, ());
         let stamp = Stamp { session: session.id.0, number, unanswered };
-        Place::Numbered(Numbered { session: Arc::clone(session), stamp })
+        Assignment::Sequence(Sequence { session: Arc::clone(session), stamp })
     }
 
     /// Switches to the client session that was opened by the log entry at index `id`.
     pub(super) fn opened(&self, id: Index, now_us: u64) {
         let numbers = Mutex::new(Numbers { used_us: now_us, ..Numbers::default() });
-        lock(&self.present).session = Some(Arc::new(ClientSession { id, numbers }));
+        lock(&self.current).session = Some(Arc::new(ClientSession { id, numbers }));
     }
 
     /// Disables client sessions temporarily.
-    pub(super) fn unsupported(&self, now_us: u64) {
-        lock(&self.present).without_until_us = now_us + WITHOUT_US;
+    pub(super) fn disable(&self, now_us: u64) {
+        lock(&self.current).disabled_until_us = now_us + DISABLED_US;
     }
 
     /// Re-enables client sessions.
-    pub(super) fn supported(&self) {
-        lock(&self.present).without_until_us = 0;
+    pub(super) fn enable(&self) {
+        lock(&self.current).disabled_until_us = 0;
     }
 
     /// Discards the expired session of a command, so that later commands open a new one.
-    pub(super) fn expired(&self, numbered: &Numbered) {
-        lock(&self.present).session.take_if(|session| Arc::ptr_eq(session, &numbered.session));
+    pub(super) fn expired(&self, sequence: &Sequence) {
+        lock(&self.current).session.take_if(|session| Arc::ptr_eq(session, &sequence.session));
     }
 }
 
-impl Numbered {
+impl Sequence {
     /// Returns the request to send on every attempt of the command.
     pub(super) fn request(&self, command: Bytes) -> ControlRequest {
         ControlRequest::InSession(SessionRequest::Submit { stamp: self.stamp, command })
     }
 }
 
-impl Drop for Numbered {
+impl Drop for Sequence {
     fn drop(&mut self) {
         lock(&self.session.numbers).waiting.remove(self.stamp.number);
     }

@@ -13,7 +13,7 @@ pub(super) struct Members {
 }
 
 /// The groups of nodes in a network partition.
-pub(super) struct Sides {
+pub(super) struct PartitionGroups {
     pub(super) groups: Vec<Vec<NodeId>>,
     /// A message that lists the groups and says which has a majority.
     pub(super) summary: String,
@@ -29,52 +29,52 @@ impl Members {
     }
 
     /// Checks that `node`, if given, is a member.
-    pub(super) fn known(&self, node: Option<NodeId>) -> Result<(), Refused> {
+    pub(super) fn check_member(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
             Some(node) if !self.ids.contains(&node) => {
-                let why = format!("there is no {node}; the nodes are {}", format_node_ids(&self.ids));
-                Err(Refused::new(RefusalCode::UnknownNode, why))
+                let reason = format!("there is no {node}; the nodes are {}", format_node_ids(&self.ids));
+                Err(Refused::new(RefusalCode::UnknownNode, reason))
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    pub(super) fn known_links(&self, links: Links) -> Result<(), Refused> {
+    pub(super) fn check_links(&self, links: Links) -> Result<(), Refused> {
         match links {
             Links::One { from, to } | Links::Between(from, to) => {
-                self.known(Some(from))?;
-                self.known(Some(to))?;
+                self.check_member(Some(from))?;
+                self.check_member(Some(to))?;
                 if from == to {
                     return Err(Refused::new(RefusalCode::Invalid, format!("{from} has no link to itself")));
                 }
                 Ok(())
             }
-            Links::Of(node) => self.known(Some(node)),
+            Links::Of(node) => self.check_member(Some(node)),
             Links::All => Ok(()),
         }
     }
 
     pub(super) fn targets(&self, target: Target) -> Result<Vec<NodeId>, Refused> {
         match target {
-            Target::Node(node) => self.known(Some(node)).map(|()| vec![node]),
+            Target::Node(node) => self.check_member(Some(node)).map(|()| vec![node]),
             Target::All => Ok(self.ids.clone()),
             Target::Leader => {
                 let leader = self.leader.map(|leader| vec![leader]);
-                let why = NO_LEADER;
-                leader.ok_or_else(|| Refused::new(RefusalCode::NoLeader, why))
+                let reason = NO_LEADER;
+                leader.ok_or_else(|| Refused::new(RefusalCode::NoLeader, reason))
             }
         }
     }
 
     /// Validates the groups of a partition. If only one group is given, all other nodes form the
     /// second.
-    pub(super) fn sides(&self, groups: &[Vec<NodeId>]) -> Result<Sides, Refused> {
+    pub(super) fn partition(&self, groups: &[Vec<NodeId>]) -> Result<PartitionGroups, Refused> {
         let mut seen = BTreeSet::new();
         for node in groups.iter().flatten() {
-            self.known(Some(*node))?;
+            self.check_member(Some(*node))?;
             if !seen.insert(*node) {
-                let why = format!("{node} is in two groups; list each node once");
-                return Err(Refused::new(RefusalCode::Invalid, why));
+                let reason = format!("{node} is in two groups; list each node once");
+                return Err(Refused::new(RefusalCode::Invalid, reason));
             }
         }
         let rest: Vec<_> = self.ids.iter().copied().filter(|node| !seen.contains(node)).collect();
@@ -87,6 +87,6 @@ impl Members {
             format!("{} ({has})", format_node_ids(group))
         };
         let summary = format!("split into {}", groups.iter().map(side).collect::<Vec<_>>().join(" | "));
-        Ok(Sides { groups, summary })
+        Ok(PartitionGroups { groups, summary })
     }
 }

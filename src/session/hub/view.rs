@@ -16,7 +16,7 @@ use crate::model::{
 use crate::transport::address::is_loopback;
 
 /// The view is published at least this often, so that the displayed ages keep advancing.
-const VIEW_AT_LEAST_EVERY: Duration = Duration::from_millis(500);
+const VIEW_AGE_MAX: Duration = Duration::from_millis(500);
 
 /// Holds the published view, and the history and forecasts that are added to each new one.
 pub(super) struct Publisher {
@@ -50,7 +50,7 @@ impl Publisher {
 
     /// Returns whether the view is old enough to be republished even if nothing has changed.
     pub(super) fn is_stale(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.published_at) >= VIEW_AT_LEAST_EVERY
+        now.saturating_duration_since(self.published_at) >= VIEW_AGE_MAX
     }
 
     pub(super) const fn history_mut(&mut self) -> &mut History {
@@ -76,19 +76,19 @@ impl Publisher {
 impl Hub {
     /// Reads the latest state of the nodes, and publishes a new view.
     pub(super) fn publish(&mut self) {
-        self.look();
+        self.poll();
         let mut view = self.build_view();
         if let Some(outage) = self.publisher.history.see(&mut view) {
-            self.tell(ClusterEventKind::Outage(outage));
+            self.emit(ClusterEventKind::Outage(outage));
         }
         if let Some(past) = self.publisher.score.see(&mut view) {
-            self.tell_forecast(&past);
+            self.emit_forecast(&past);
         }
         // In a cluster that the console started, the injected faults are known and need not be
         // inferred.
         if !(self.capabilities.is_own && view.is_polled()) {
             for (node, note) in self.publisher.findings.see(&view) {
-                self.tell(ClusterEventKind::Note { node, note });
+                self.emit(ClusterEventKind::Note { node, note });
             }
         }
         self.emit_run_states(&view);
@@ -113,7 +113,7 @@ impl Hub {
         }
         let states = self.nodes.states();
         let (now_us, stopped) = self.clock.cluster_now();
-        let (mut faults, told) = self.reported_faults.merge(self.spec.session, &states, now_us);
+        let (mut faults, messages) = self.reported_faults.merge(self.spec.session, &states, now_us);
         if self.capabilities.is_own {
             // In a cluster that the console started, all faults belong to this session and never
             // expire.
@@ -122,17 +122,17 @@ impl Hub {
                 fault.by = None;
             }
         }
-        for what in told {
-            self.tell(ClusterEventKind::Faults { what });
+        for text in messages {
+            self.emit(ClusterEventKind::Faults { what: text });
         }
         let links = self.links(&states);
-        let alarms = self.look_for_alarms(&states, members.voters(), now_us);
+        let alarms = self.collect_alarms(&states, members.voters(), now_us);
         mark_halted(&mut nodes, &alarms);
-        let identities = || self.nodes.all().iter().filter_map(|node| node.sighting.identity.as_ref());
+        let identities = || self.nodes.all().iter().filter_map(|node| node.snapshot.identity.as_ref());
         let chaos = identities().any(|identity| identity.chaos);
         let chaos_allowed = identities().any(|identity| identity.chaos_allowed);
         let dropped = states.iter().fold(self.events.missed(), |sum, state| sum.saturating_add(state.dropped_details));
-        let origin = self.launcher.origin();
+        let origin = self.launcher.info();
         let cluster = self.nodes.cluster();
         let name = cluster.map_or(origin.name, |(_, name)| name.clone());
         let mut view = ClusterView {
@@ -168,7 +168,7 @@ impl Hub {
             past: Arc::default(),
             forecast_log: Arc::default(),
         };
-        self.add_board(&mut view);
+        self.add_safety(&mut view);
         divergence::update_safety(&mut view, &states);
         view
     }

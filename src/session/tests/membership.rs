@@ -15,7 +15,7 @@ fn voters(cluster: &Driven) -> Vec<u64> {
 
 async fn refusal(cluster: &mut Driven, line: &str) -> (RefusalCode, String) {
     match cluster.ask(line).await {
-        Answer::Refused { code, why } => (code, why),
+        Answer::Refused { code, why: reason } => (code, reason),
         other => panic!("`{line}` is not refused: {other:?}"),
     }
 }
@@ -24,16 +24,19 @@ async fn refusal(cluster: &mut Driven, line: &str) -> (RefusalCode, String) {
 async fn added_and_replacement_nodes_receive_the_data() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "submit SET a 1"]).await;
-    let Answer::Done(said) = cluster.good("member add n4").await else { panic!("expected a success message") };
-    assert_eq!(said, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
+    let Answer::Done(message) = cluster.good("member add n4").await else { panic!("expected a success message") };
+    assert_eq!(message, "n4 is a voter now; 4 voters tolerate 1 failure, as 3 did");
     cluster.good("wait converged").await;
     assert_eq!(cluster.value("read via n4 a").await, "1");
     cluster.all_good(&["member replace n1 n5", "submit SET a 2", "wait converged"]).await;
     assert_eq!(voters(&cluster), [2, 3, 4, 5]);
-    assert!(cluster.view().node(NodeId(1)).is_none(), "it is gone from the screen");
+    assert!(cluster.view().node(NodeId(1)).is_none(), "the replaced node should leave the view");
     assert_eq!(cluster.value("read via n5 a").await, "2");
-    let (code, why) = refusal(&mut cluster, "member add n1").await;
-    assert_eq!((code, why.as_str()), (RefusalCode::Invalid, "ids cannot be reused: a new member needs n6 or higher"));
+    let (code, reason) = refusal(&mut cluster, "member add n1").await;
+    assert_eq!(
+        (code, reason.as_str()),
+        (RefusalCode::Invalid, "ids cannot be reused: a new member needs n6 or higher")
+    );
     cluster.end().await;
 }
 
@@ -63,13 +66,13 @@ async fn leader_can_remove_itself() {
 async fn removal_that_loses_quorum_is_refused() {
     let mut cluster = Driven::start(fast(3));
     cluster.all_good(&["wait leader", "crash n3", "wait leader"]).await;
-    let (code, why) = refusal(&mut cluster, "member remove n2").await;
+    let (code, reason) = refusal(&mut cluster, "member remove n2").await;
     assert_eq!(code, RefusalCode::NotReady);
     assert!(
-        why.starts_with("only 1 of the 2 voters would be running, and a majority is 2: restart some first"),
-        "{why}"
+        reason.starts_with("only 1 of the 2 voters would be running, and a majority is 2: restart some first"),
+        "{reason}"
     );
-    assert!(why.contains("`member force remove n2`"), "{why}");
+    assert!(reason.contains("`member force remove n2`"), "{reason}");
     let (code, _) = refusal(&mut cluster, "member remove n9").await;
     assert_eq!(code, RefusalCode::UnknownNode);
     // Removing the crashed node is allowed, because a majority keeps running.

@@ -9,7 +9,7 @@ use crate::support::session::Driven;
 
 /// A fault scenario to run against the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Hardship {
+enum Scenario {
     /// A follower's disk is slow, which exposes acknowledgements of writes that are not yet
     /// durable.
     SlowDisks,
@@ -21,7 +21,7 @@ enum Hardship {
     Restarts,
 }
 
-const ALL: [Hardship; 4] = [Hardship::SlowDisks, Hardship::FormerLeader, Hardship::StaleReads, Hardship::Restarts];
+const ALL: [Scenario; 4] = [Scenario::SlowDisks, Scenario::FormerLeader, Scenario::StaleReads, Scenario::Restarts];
 
 /// Starts three nodes with on-disk storage, running in real time.
 fn start(seed: u64) -> Driven {
@@ -43,13 +43,13 @@ async fn wait_for_a_leader(cluster: &mut Driven) {
     cluster.ask("wait leader timeout 5s").await;
 }
 
-async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
+async fn run_scenario(cluster: &mut Driven, scenario: Scenario, number: u64) {
     wait_for_a_leader(cluster).await;
     cluster.ask(&format!("submit SET a {number}")).await;
-    let led = leader(cluster);
-    match hardship {
-        Hardship::SlowDisks => {
-            let follower = if led == NodeId(1) { 2 } else { 1 };
+    let old_leader = leader(cluster);
+    match scenario {
+        Scenario::SlowDisks => {
+            let follower = if old_leader == NodeId(1) { 2 } else { 1 };
             cluster.ask(&format!("slow-disk n{follower} 200ms")).await;
             for value in 0..4 {
                 cluster.ask(&format!("submit SET b {value}")).await;
@@ -57,12 +57,12 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
             cluster.ask("wait converged timeout 5s").await;
             cluster.ask(&format!("slow-disk n{follower} 0ms")).await;
         }
-        Hardship::FormerLeader => {
-            cluster.ask(&format!("isolate {led}")).await;
+        Scenario::FormerLeader => {
+            cluster.ask(&format!("isolate {old_leader}")).await;
             // Write more entries than the new leader will, so that each of its entries has a
             // conflict.
             for value in 0..9 {
-                send(cluster, &format!("submit via {led} SET lost {value}")).await;
+                send(cluster, &format!("submit via {old_leader} SET lost {value}")).await;
             }
             wait_for_a_leader(cluster).await;
             for value in 0..4 {
@@ -71,21 +71,21 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
             cluster.ask("heal").await;
             cluster.ask("wait converged timeout 5s").await;
         }
-        Hardship::StaleReads => {
+        Scenario::StaleReads => {
             // Slow the clock, so that reads reach the old leader after the new leader's write but
             // before it steps down.
             cluster.ask("pace 1/10").await;
-            cluster.ask(&format!("isolate {led}")).await;
+            cluster.ask(&format!("isolate {old_leader}")).await;
             wait_for_a_leader(cluster).await;
             cluster.ask(&format!("submit SET a {number}x")).await;
             for _ in 0..4 {
-                send(cluster, &format!("read via {led} a")).await;
+                send(cluster, &format!("read via {old_leader} a")).await;
             }
             cluster.ask("pace real").await;
             cluster.ask("heal").await;
             cluster.ask("wait converged timeout 5s").await;
         }
-        Hardship::Restarts => {
+        Scenario::Restarts => {
             for node in 1..=3 {
                 cluster.ask(&format!("crash n{node}")).await;
                 cluster.ask(&format!("restart n{node}")).await;
@@ -101,12 +101,12 @@ async fn once(cluster: &mut Driven, hardship: Hardship, number: u64) {
 #[ignore = "slow"]
 async fn correct_nodes_pass_safety_checks_under_faults() {
     let mut cluster = start(1);
-    for hardship in ALL {
+    for scenario in ALL {
         for number in 0..2 {
-            once(&mut cluster, hardship, number).await;
+            run_scenario(&mut cluster, scenario, number).await;
         }
-        let board = cluster.view().safety.clone();
-        assert_eq!(board.violations().count(), 0, "{hardship:?}: {board:#?}");
+        let verdicts = cluster.view().safety.clone();
+        assert_eq!(verdicts.violations().count(), 0, "{scenario:?}: {verdicts:#?}");
     }
     cluster.all_good(&["wait leader", "wait converged", "submit SET e 1"]).await;
     assert_eq!(cluster.value("read e").await, "1");
@@ -119,25 +119,25 @@ async fn correct_nodes_pass_safety_checks_under_faults() {
 
 /// Each deliberate bug, with the scenario that exposes it.
 #[cfg(feature = "mutants")]
-const BUGS: [(&str, Hardship); 5] = [
-    ("ack_before_sync", Hardship::SlowDisks),
-    ("commit_beyond_verified", Hardship::FormerLeader),
-    ("keep_conflicting_suffix", Hardship::FormerLeader),
-    ("read_without_quorum", Hardship::StaleReads),
-    ("nondeterministic_apply", Hardship::Restarts),
+const BUGS: [(&str, Scenario); 5] = [
+    ("ack_before_sync", Scenario::SlowDisks),
+    ("commit_beyond_verified", Scenario::FormerLeader),
+    ("keep_conflicting_suffix", Scenario::FormerLeader),
+    ("read_without_quorum", Scenario::StaleReads),
+    ("nondeterministic_apply", Scenario::Restarts),
 ];
 
 /// Each bug must be detected within one minute of cluster time.
 #[cfg(feature = "mutants")]
-const FOUND_WITHIN_US: u64 = 60_000_000;
+const DETECTION_TIMEOUT_US: u64 = 60_000_000;
 
 /// Enabling a mutant affects the whole process, so this test must run in its own process.
 #[cfg(feature = "mutants")]
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a process of its own and the name of a bug"]
+#[ignore = "needs a separate process and the name of a mutant"]
 async fn enabled_mutant_violates_a_safety_rule() {
     let name = std::env::var(crate::support::mutants::VARIANT).expect("the environment should name a mutant");
-    let (_, hardship) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("the mutant should have a scenario");
+    let (_, scenario) = BUGS.into_iter().find(|(bug, _)| *bug == name).expect("the mutant should have a scenario");
     crate::support::mutants::activate_from_env();
     let mut cluster = start(u64::from(std::process::id()));
     let mut number = 0;
@@ -147,8 +147,8 @@ async fn enabled_mutant_violates_a_safety_rule() {
             println!("{name} after {:.1} s: {}: {}", view.now_us as f64 / 1e6, line.rule.name(), line.verdict);
             break;
         }
-        assert!(view.now_us < FOUND_WITHIN_US, "{name} is not seen: {:#?}", view.safety);
-        once(&mut cluster, hardship, number).await;
+        assert!(view.now_us < DETECTION_TIMEOUT_US, "{name} is not seen: {:#?}", view.safety);
+        run_scenario(&mut cluster, scenario, number).await;
         number += 1;
     }
 }

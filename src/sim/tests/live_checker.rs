@@ -17,7 +17,7 @@ type PendingReports = VecDeque<(u64, Status, LogFacts, Vec<Event>)>;
 
 /// A console that receives each node's reports late, and loses two thirds of them.
 struct Console {
-    judge: LiveChecker,
+    checker: LiveChecker,
     rng: Rng,
     nodes: BTreeMap<NodeId, PendingReports>,
 }
@@ -35,9 +35,9 @@ impl Console {
         for _ in 0..self.rng.below(6) {
             let Some((at_us, status, facts, events)) = queue.pop_front() else { break };
             for event in &events {
-                self.judge.event(*id, event);
+                self.checker.event(*id, event);
             }
-            self.judge.report(&SafetyReport {
+            self.checker.report(&SafetyReport {
                 status: &status,
                 log_hashes: &facts.hashes,
                 acknowledged: facts.acknowledged,
@@ -56,11 +56,11 @@ fn live_checker_has_no_false_positives() {
         if plan.beyond_model {
             continue;
         }
-        let mut console = Console { judge: LiveChecker::default(), rng: Rng::new(seed), nodes: BTreeMap::new() };
+        let mut console = Console { checker: LiveChecker::default(), rng: Rng::new(seed), nodes: BTreeMap::new() };
         let mut sink = |report: &TurnReport<'_>| console.receive(report);
         let result = World::new(plan, None).with_reports(&mut sink).run();
         assert_eq!(result.violation, None, "seed {seed}");
-        let board = console.judge.view(ReportCoverage::default());
+        let board = console.checker.view(ReportCoverage::default());
         assert_eq!(board.verdict(), SafetyVerdict::Ok, "seed {seed}: {board:#?}");
         for line in board.rules {
             *checks.entry(line.rule).or_default() += line.checks;

@@ -61,7 +61,7 @@ const HOMES: &[(&str, &[&str])] = &[
         &[
             "util/settings.rs",
             "tui/theme",
-            "engine/native/folder.rs",
+            "engine/native/data_dir.rs",
             "drill/file.rs",
             "drill/scene/file.rs",
             "drill/hooks/lease.rs",

@@ -23,7 +23,7 @@ use crate::engine::kind::EngineOptions;
 use crate::model::RefusalCode;
 use crate::model::exchange::{NodeReply, RequestError};
 use crate::raft::NodeId;
-use crate::session::member::{Asked, asked};
+use crate::session::member::{ReplyFuture, reply_with};
 use endpoints::Endpoints;
 use plan::Step;
 pub use plan::{EtcdPlan, PlannedStep};
@@ -112,7 +112,7 @@ impl EtcdOperator {
             let before = self.check_unchanged(step).await?;
             let after = step.after(&before)?;
             match step.execute(&before).await {
-                Err(EtcdError::Failed(why)) if is_temporary(&why) && Instant::now() < deadline => {
+                Err(EtcdError::Failed(reason)) if is_temporary(&reason) && Instant::now() < deadline => {
                     sleep(POLL_INTERVAL).await;
                 }
                 result => break result.inspect(|_| self.expected = after)?,
@@ -120,11 +120,11 @@ impl EtcdOperator {
         };
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while !step.only_reads()
-            && let Err(why) = self.check_recovered().await
+            && let Err(reason) = self.check_recovered().await
         {
             if Instant::now() >= deadline {
                 return Err(EtcdError::Failed(format!(
-                    "{}. But the cluster has not recovered since ({why})",
+                    "{}. But the cluster has not recovered since ({reason})",
                     result.text
                 )));
             }
@@ -145,7 +145,7 @@ impl EtcdOperator {
 
     /// Inspects the cluster, and fails if it has changed since the user accepted the plan.
     async fn check_unchanged(&self, step: &Step) -> Result<Survey, EtcdError> {
-        let changed = |what| Err(EtcdError::Refused(format!("{what} since the plan: run the command again")));
+        let changed = |text| Err(EtcdError::Refused(format!("{text} since the plan: run the command again")));
         let now = self.survey().await.check_data()?;
         if now.has_alarm("CORRUPT") && !self.expected.has_alarm("CORRUPT") {
             return changed("etcd has raised CORRUPT");
@@ -178,18 +178,18 @@ fn is_temporary(refusal: &str) -> bool {
 
 impl Api {
     /// Plans and executes a leadership transfer.
-    pub(super) fn transfer(&self, to: Option<NodeId>) -> Box<dyn Asked> {
+    pub(super) fn transfer(&self, to: Option<NodeId>) -> Box<dyn ReplyFuture> {
         let options = self.member.cluster.options.clone();
         let moved = async move {
             let (mut operator, plan) =
                 EtcdOperator::plan(options, &EtcdOperation::Transfer(to.map(|to| to.to_string()))).await?;
             operator.run(plan.steps.first().ok_or_else(|| EtcdError::Refused("it is already the leader".into()))?).await
         };
-        asked(async {
+        reply_with(async {
             match moved.await {
                 Ok(result) => Ok(NodeReply::Done(result.text)),
-                Err(EtcdError::Refused(why) | EtcdError::Unreachable(why)) => {
-                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why })
+                Err(EtcdError::Refused(reason) | EtcdError::Unreachable(reason)) => {
+                    Ok(NodeReply::Refused { code: RefusalCode::NotReady, why: reason })
                 }
                 Err(error) => Err(RequestError { maybe_acted: true, why: error.to_string() }),
             }

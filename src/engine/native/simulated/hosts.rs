@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::engine::native::own::merged;
+use crate::engine::native::hosted::merge_rules;
 use crate::model::{ClusterEventKind, RunState};
 use crate::node::driver::{self, HaltReason, Observed, PendingRequest, PendingTransfer, Report, Responder};
 use crate::node::{ClientOutcome, FailureReason, FrozenState, NodeInput};
@@ -26,7 +26,7 @@ use crate::transport::time::ClusterTime;
 use crate::util::sync::lock;
 
 /// The interval between reports of dropped messages.
-const DROPS_EVERY: Duration = Duration::from_secs(1);
+const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of a simulated host, which persists across restarts of its node.
 pub(super) struct Host {
@@ -39,7 +39,7 @@ pub(super) struct Host {
     pub(super) is_up: bool,
     pub(super) paused: bool,
     /// Whether an injected fault is expected to halt the node.
-    pub(super) halts_on_purpose: bool,
+    pub(super) is_halt_expected: bool,
     /// The disk faults that were last passed to the simulator.
     pub(super) disk: DiskRules,
     /// The clock rate that was last passed to the simulator.
@@ -55,7 +55,7 @@ pub(super) struct Host {
 
 impl Host {
     /// Drops all pending requests, which tells their callers that the node has stopped.
-    fn forget_clients(&mut self) {
+    fn drop_pending_requests(&mut self) {
         self.clients.clear();
         self.backups.clear();
         self.operators.clear();
@@ -78,9 +78,9 @@ pub(super) struct Inner {
     pub(super) probes: Mesh,
     /// The number of messages dropped by link rules, by sender and receiver.
     pub(super) dropped: BTreeMap<(NodeId, NodeId), u64>,
-    pub(super) drops_told: Instant,
+    pub(super) drops_reported_at: Instant,
     pub(super) started: Instant,
-    pub(super) worst: Option<HaltReason>,
+    pub(super) worst_halt: Option<HaltReason>,
 }
 
 pub(super) struct Shared {
@@ -131,7 +131,7 @@ impl Shared {
                 // Requests wait while the cluster clock is stopped.
                 Some(request) = requests.recv() => {
                     self.clock.running().await;
-                    self.lock().ask(node, request);
+                    self.lock().submit(node, request);
                 }
                 Some(transfer) = transfers.recv() => {
                     self.clock.running().await;
@@ -154,14 +154,14 @@ impl Inner {
     pub(super) fn crash(&mut self, node: NodeId) {
         let at_us = self.started.elapsed().as_micros() as u64;
         self.world.crash(node);
-        self.end(node, RunState::Crashed { at_us });
+        self.on_stopped(node, RunState::Crashed { at_us });
     }
 
     /// Records that a node has stopped.
-    fn end(&mut self, node: NodeId, run_state: RunState) {
+    fn on_stopped(&mut self, node: NodeId, run_state: RunState) {
         self.probes.detach(node);
         if let Some(host) = self.hosts.get_mut(&node) {
-            host.forget_clients();
+            host.drop_pending_requests();
             host.is_up = false;
             host.paused = false;
             host.service.set_run_state(run_state);
@@ -177,11 +177,11 @@ impl Inner {
             host.link = Some(self.probes.attach(node));
         }
         self.world.set_paused(node, pause);
-        self.settle();
+        self.dispatch_events();
     }
 
     /// Submits a client request to a node.
-    fn ask(&mut self, node: NodeId, PendingRequest { request, responder }: PendingRequest<Caller>) {
+    fn submit(&mut self, node: NodeId, PendingRequest { request, responder }: PendingRequest<Caller>) {
         let mut backup = None;
         let ticket = self.world.request(node, |ticket| {
             let (input, to) = request.input(ticket);
@@ -195,7 +195,7 @@ impl Inner {
             }
             _ => responder.answer(ClientOutcome::NotApplied { reason: FailureReason::NotRunning }),
         }
-        self.settle();
+        self.dispatch_events();
     }
 
     fn transfer(&mut self, node: NodeId, PendingTransfer { to, answer }: PendingTransfer) {
@@ -203,14 +203,14 @@ impl Inner {
         if let (Some(ticket), Some(host)) = (ticket, self.hosts.get_mut(&node)) {
             host.operators.insert(ticket, answer);
         }
-        self.settle();
+        self.dispatch_events();
     }
 
     pub(super) fn set_rules(&mut self, node: NodeId, new: Rules) {
-        let clean = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
+        let base_rules = Rules::new(new.members().collect::<Vec<_>>(), new.base_delay_us());
         self.rules.insert(node, new);
-        self.probes.set_rules(merged(&self.rules, clean));
-        self.world.set_links(merged(&self.rules, self.world.clean_links()));
+        self.probes.set_rules(merge_rules(&self.rules, base_rules));
+        self.world.set_links(merge_rules(&self.rules, self.world.clean_links()));
     }
 
     /// Applies any new clock and disk faults, and runs the simulator up to the current time.
@@ -228,22 +228,22 @@ impl Inner {
             }
         }
         self.world.run_until(self.clock.now().as_micros());
-        self.settle();
+        self.dispatch_events();
     }
 
     /// Delivers the simulator's new events, replies and reports.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn dispatch_events(&mut self) {
         let now = Instant::now();
-        let happened = self.world.take_events();
-        for HostEvent { node, kind: what, .. } in &happened {
-            match what {
-                HostEventKind::Started => self.begin(*node),
+        let events = self.world.take_events();
+        for HostEvent { node, kind, .. } in &events {
+            match kind {
+                HostEventKind::Started => self.on_started(*node),
                 HostEventKind::Event(event) if event.kind.is_about_leadership() => self.publish(*node, None),
                 _ => {}
             }
         }
-        for HostEvent { node, at_us, kind: what } in happened {
-            self.hear(node, at_us, what);
+        for HostEvent { node, at_us, kind } in events {
+            self.on_event(node, at_us, kind);
         }
         for MessageLabel { from, to, kind } in self.world.take_newly_held() {
             if let Some(host) = self.hosts.get(&from) {
@@ -252,10 +252,10 @@ impl Inner {
             }
         }
         if let Some((violation, node)) = self.world.violation().cloned()
-            && self.worst != Some(HaltReason::Violation)
+            && self.worst_halt != Some(HaltReason::Violation)
         {
-            self.worst = Some(HaltReason::Violation);
-            self.violated(node, &violation.to_string());
+            self.worst_halt = Some(HaltReason::Violation);
+            self.on_violation(node, &violation.to_string());
         }
         let is_due = |host: &Host| host.reported_at.is_none_or(|at| now.duration_since(at) >= driver::REPORT_INTERVAL);
         let reports = |node: NodeId, host: &Host| host.is_up && !host.paused && !self.world.is_paused(node);
@@ -267,9 +267,9 @@ impl Inner {
             self.probes.set_rules(self.world.links().clone());
             self.planned_links = Some(self.world.links().clone());
         }
-        if now.duration_since(self.drops_told) >= DROPS_EVERY {
-            self.drops_told = now;
-            self.tell_drops();
+        if now.duration_since(self.drops_reported_at) >= DROP_REPORT_INTERVAL {
+            self.drops_reported_at = now;
+            self.report_drops();
         }
     }
 
@@ -282,7 +282,7 @@ impl Inner {
     }
 
     /// Connects a node that has just started, and publishes its first report.
-    fn begin(&mut self, node: NodeId) {
+    fn on_started(&mut self, node: NodeId) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
         host.is_up = true;
         host.last_command = None;
@@ -295,40 +295,40 @@ impl Inner {
     }
 
     fn publish(&mut self, node: NodeId, violation: Option<&str>) {
-        let (Some(told), Some(host)) = (self.world.report(node), self.hosts.get_mut(&node)) else { return };
+        let (Some(report), Some(host)) = (self.world.report(node), self.hosts.get_mut(&node)) else { return };
         let made_at = Instant::now();
-        let mut status = told.status;
+        let mut status = report.status;
         status.halted = status.halted.or_else(|| violation.map(str::to_owned));
-        let unsynced = told.metrics.unsynced_us.map(Duration::from_micros);
+        let unsynced = report.metrics.unsynced_us.map(Duration::from_micros);
         host.reported_at = Some(made_at);
         host.report.send_replace(Some(Arc::new(Report {
             status,
-            metrics: told.metrics,
-            facts: told.facts,
-            tail: told.tail,
-            histograms: told.histograms,
-            required_version: told.present_version,
-            notes: told.notes,
+            metrics: report.metrics,
+            facts: report.facts,
+            tail: report.tail,
+            histograms: report.histograms,
+            required_version: report.present_version,
+            notes: report.notes,
             alarms: unsynced.and_then(driver::slow_disk).into_iter().collect(),
             made_at,
         })));
-        if let Some((why, trouble)) = told.ended {
+        if let Some((message, halt_reason)) = report.ended {
             self.world.crash(node);
-            self.halted(node, why, trouble);
+            self.on_halted(node, message, halt_reason);
         }
     }
 
-    fn hear(&mut self, node: NodeId, at_us: u64, what: HostEventKind) {
+    fn on_event(&mut self, node: NodeId, at_us: u64, kind: HostEventKind) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
         let at = host.service.spec.clock.to_local(ClusterTime::from_micros(at_us));
-        match what {
+        match kind {
             HostEventKind::Started => {}
             HostEventKind::Crashed => {
                 let at_us = self.started.elapsed().as_micros() as u64;
-                self.end(node, RunState::Crashed { at_us });
+                self.on_stopped(node, RunState::Crashed { at_us });
             }
             HostEventKind::Planned(fault) => self.planned.push((at_us, fault)),
-            HostEventKind::Halted(why, trouble) => self.halted(node, why, trouble),
+            HostEventKind::Halted(message, halt_reason) => self.on_halted(node, message, halt_reason),
             HostEventKind::Event(event) => host.service.forward_event(Observed::Event { node, at, event }),
             HostEventKind::Applied(index, command) => {
                 let after = host.last_command.replace(index);
@@ -336,8 +336,8 @@ impl Inner {
             }
             HostEventKind::Answered(ticket, outcome) => {
                 host.backups.remove(&ticket);
-                if let Some(asker) = host.clients.remove(&ticket) {
-                    asker.answer(outcome);
+                if let Some(caller) = host.clients.remove(&ticket) {
+                    caller.answer(outcome);
                 }
             }
             HostEventKind::Frozen(ticket, state) => {
@@ -353,36 +353,37 @@ impl Inner {
     }
 
     /// Records that a node has halted on an error.
-    fn halted(&mut self, node: NodeId, why: String, trouble: HaltReason) {
+    fn on_halted(&mut self, node: NodeId, message: String, halt_reason: HaltReason) {
         // Seed-generated faults halt nodes on purpose, and the simulator checks those halts itself.
         let is_planned = self.world.follows_plan();
-        let is_intentional =
-            is_planned || trouble.is_intentional() || self.hosts.get(&node).is_some_and(|host| host.halts_on_purpose);
-        if !is_intentional && self.worst != Some(HaltReason::Violation) {
-            self.worst = Some(trouble);
+        let is_intentional = is_planned
+            || halt_reason.is_intentional()
+            || self.hosts.get(&node).is_some_and(|host| host.is_halt_expected);
+        if !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
+            self.worst_halt = Some(halt_reason);
         }
-        self.end(node, RunState::Halted { why });
+        self.on_stopped(node, RunState::Halted { why: message });
     }
 
     /// Halts all nodes after a safety violation. The violation is attributed to `node`, which acted
     /// last.
-    fn violated(&mut self, node: NodeId, evidence: &str) {
-        let term = self.world.report(node).map_or(Term::ZERO, |told| told.status.hard_state.current_term);
+    fn on_violation(&mut self, node: NodeId, evidence: &str) {
+        let term = self.world.report(node).map_or(Term::ZERO, |report| report.status.hard_state.current_term);
         self.publish(node, Some(evidence));
         if let Some(host) = self.hosts.get(&node) {
             let kind = EventKind::Violated { evidence: evidence.to_owned() };
             let event = Event { term, cause: Cause::Tick, kind };
             host.service.forward_event(Observed::Event { node, at: self.clock.now(), event });
         }
-        let why = format!("the simulation stopped on a safety violation: {evidence}");
+        let message = format!("the simulation stopped on a safety violation: {evidence}");
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
         let alive = self.hosts.iter().filter(|(_, host)| is_alive(host));
         for node in alive.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.end(node, RunState::Halted { why: why.clone() });
+            self.on_stopped(node, RunState::Halted { why: message.clone() });
         }
     }
 
-    fn tell_drops(&mut self) {
+    fn report_drops(&mut self) {
         for ((from, to, kind), count) in self.world.take_dropped() {
             *self.dropped.entry((from, to)).or_default() += count;
             if let Some(host) = self.hosts.get(&from) {

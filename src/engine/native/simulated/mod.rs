@@ -18,8 +18,8 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::hosted::{self, LocalNodeConfig};
 use super::member::{self, ControlPort, Direct};
-use super::own::{self, OwnNode};
 use super::{Spec, in_process};
 use crate::machine::{self, CommandSet};
 use crate::model::{
@@ -34,11 +34,11 @@ use crate::server::control::port::NodeService as _;
 use crate::server::control::protocol::{ControlRequest, FollowDetail, Precondition};
 use crate::server::host::service::{HostedNode, Network};
 use crate::session::clock::SessionClock;
-use crate::session::hub::{Hub, HubSpec};
+use crate::session::hub::{Hub, HubConfig};
 use crate::session::launcher::{
-    ClockControl, DiskControl, Launcher, MembershipControl, Origin, ProcessControl, ProcessStatus,
+    ClockControl, ClusterInfo, DiskControl, Launcher, MembershipControl, ProcessControl, ProcessStatus,
 };
-use crate::session::member::{Asked, Dial, NodeHandle};
+use crate::session::member::{Dial, NodeHandle, ReplyFuture};
 use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 use crate::sim::RunPlan;
 use crate::sim::{DrivenPlan, DrivenWorld};
@@ -56,7 +56,7 @@ const NAME: &str = "simulated";
 
 /// The wall-clock time at which a simulation starts (2026-01-01), in microseconds since the Unix
 /// epoch.
-const BEGAN_UNIX_US: u64 = 1_767_225_600_000_000;
+const START_UNIX_US: u64 = 1_767_225_600_000_000;
 
 /// The maximum number of queued requests per node. Further requests are rejected as busy.
 const REQUESTS_MAX: usize = 4_096;
@@ -74,12 +74,12 @@ pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
 }
 
 /// Derives the session ID from the seed, to keep the run deterministic.
-fn session_of(spec: &Spec) -> u128 {
+fn session_id(spec: &Spec) -> u128 {
     u128::from(spec.seed) + 1
 }
 
 fn serve(spec: &Spec, simulated: Simulated) -> (Session, Guard) {
-    let hub = HubSpec { follow_events: true, ..own::hub_spec(spec, session_of(spec), simulated.commands) };
+    let hub = HubConfig { follow_events: true, ..hosted::hub_config(spec, session_id(spec), simulated.commands) };
     Hub::new(hub, Box::new(simulated)).serve()
 }
 
@@ -95,7 +95,7 @@ impl SessionClock for SimulatedClock {
     }
 
     fn unix_us(&self) -> u64 {
-        BEGAN_UNIX_US + self.started.elapsed().as_micros() as u64
+        START_UNIX_US + self.started.elapsed().as_micros() as u64
     }
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
@@ -117,12 +117,12 @@ impl SessionClock for SimulatedClock {
 
 /// A connection to a simulated node. As with a remote node, its last report grows stale while the
 /// node is paused.
-struct Dated {
+struct SimulatedPort {
     direct: Direct,
     service: Arc<HostedNode>,
 }
 
-impl ControlPort for Dated {
+impl ControlPort for SimulatedPort {
     fn snapshot(&self) -> NodeSnapshot {
         // Reports do not age while the cluster clock is stopped.
         let is_stopped = self.service.spec.clock.is_stopped();
@@ -134,7 +134,7 @@ impl ControlPort for Dated {
         self.direct.leads()
     }
 
-    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn Asked> {
+    fn send(&self, request: ControlRequest, if_unchanged: Option<Precondition>) -> Box<dyn ReplyFuture> {
         self.direct.send(request, if_unchanged)
     }
 
@@ -148,34 +148,34 @@ impl ControlPort for Dated {
 }
 
 /// One node's interface to the simulated network.
-struct Place {
+struct NodeNetwork {
     node: NodeId,
     clock: ClusterClock,
-    clean: Rules,
+    base_rules: Rules,
     shared: Weak<Shared>,
 }
 
-impl Place {
-    fn ask<T: Default>(&self, ask: impl FnOnce(&mut Inner) -> T) -> T {
-        self.shared.upgrade().map_or_else(T::default, |shared| ask(&mut lock(&shared.inner)))
+impl NodeNetwork {
+    fn with_inner<T: Default>(&self, action: impl FnOnce(&mut Inner) -> T) -> T {
+        self.shared.upgrade().map_or_else(T::default, |shared| action(&mut lock(&shared.inner)))
     }
 }
 
-impl Network for Place {
+impl Network for NodeNetwork {
     fn rules(&self) -> Rules {
-        let own = |inner: &mut Inner| {
+        let node_rules = |inner: &mut Inner| {
             let planned = inner.world.follows_plan().then(|| inner.world.links().clone());
             planned.or_else(|| inner.rules.get(&self.node).cloned())
         };
-        self.ask(own).unwrap_or_else(|| self.clean.clone())
+        self.with_inner(node_rules).unwrap_or_else(|| self.base_rules.clone())
     }
 
     fn set_rules(&self, rules: Rules) {
-        self.ask(|inner| inner.set_rules(self.node, rules));
+        self.with_inner(|inner| inner.set_rules(self.node, rules));
     }
 
     fn traffic(&self) -> Traffic {
-        let (peers, malformed) = self.ask(|inner| {
+        let (peers, malformed) = self.with_inner(|inner| {
             let peers = inner.hosts.keys().copied().filter(|peer| *peer != self.node);
             let peer_traffic = |id| PeerTraffic {
                 id,
@@ -192,7 +192,7 @@ impl Network for Place {
     }
 
     fn link_measurements(&self) -> Vec<LinkMeasurements> {
-        let probed = self.ask(|inner| {
+        let probed = self.with_inner(|inner| {
             let mut probed = inner.probes.link_measurements(self.node);
             for link in &mut probed {
                 // Raft messages bypass the network that carries probes, so take their byte count
@@ -201,11 +201,11 @@ impl Network for Place {
             }
             probed
         });
-        own::on_clock(&self.clock, probed)
+        hosted::to_node_time(&self.clock, probed)
     }
 
     fn sent(&self) -> Vec<SentMessage> {
-        self.ask(|inner| inner.world.sent(self.node))
+        self.with_inner(|inner| inner.world.sent(self.node))
     }
 
     fn problems(&self) -> Vec<Problem> {
@@ -223,7 +223,7 @@ type Handles = Arc<Mutex<BTreeMap<String, Arc<dyn NodeHandle>>>>;
 struct Simulated {
     spec: Spec,
     session: u128,
-    clean: Rules,
+    base_rules: Rules,
     shared: Arc<Shared>,
     handles: Handles,
     commands: &'static dyn CommandSet,
@@ -235,16 +235,16 @@ struct Simulated {
 impl Simulated {
     /// Creates a simulated cluster and starts its nodes.
     fn started(spec: &Spec) -> Self {
-        let mut simulated = Self::new(spec.clone(), session_of(spec));
+        let mut simulated = Self::new(spec.clone(), session_id(spec));
         for node in (1..=spec.nodes).map(NodeId) {
-            simulated.make(node);
+            simulated.create_node(node);
             simulated.shared.lock().start(node);
         }
         simulated
     }
 
     /// Creates a simulated cluster that runs the clients and faults in `plan`.
-    fn of_plan(spec: &Spec, plan: RunPlan) -> Self {
+    fn from_plan(spec: &Spec, plan: RunPlan) -> Self {
         let timing = Timing {
             election_timeout_ticks: plan.options.election_timeout_ticks,
             heartbeat_ticks: plan.options.heartbeat_ticks,
@@ -252,9 +252,9 @@ impl Simulated {
         };
         let spec = Spec { nodes: plan.nodes, link_delay_us: plan.base_delay_us, timing, ..spec.clone() };
         let nodes = plan.all_nodes();
-        let mut simulated = Self::over(spec.clone(), session_of(&spec), DrivenWorld::from_plan(plan));
+        let mut simulated = Self::with_world(spec.clone(), session_id(&spec), DrivenWorld::from_plan(plan));
         for node in (1..=nodes).map(NodeId) {
-            simulated.make(node);
+            simulated.create_node(node);
         }
         simulated
     }
@@ -268,40 +268,44 @@ impl Simulated {
             client_timeout_ticks: spec.client_timeout_ticks,
             link_delay_us: spec.link_delay_us,
         });
-        Self::over(spec, session, world)
+        Self::with_world(spec, session, world)
     }
 
-    fn over(spec: Spec, session: u128, world: DrivenWorld) -> Self {
+    fn with_world(spec: Spec, session: u128, world: DrivenWorld) -> Self {
         let clock = ClusterClock::on_tokio_time(spec.pace.cluster, spec.pace.real);
-        let clean = Rules::new((1..=spec.nodes).map(NodeId), spec.link_delay_us);
+        let base_rules = Rules::new((1..=spec.nodes).map(NodeId), spec.link_delay_us);
         let started = Instant::now();
         let inner = Inner {
             clock: clock.clone(),
             world,
             hosts: BTreeMap::new(),
             rules: BTreeMap::new(),
-            probes: Mesh::new(clock.clone(), spec.seed, clean.clone(), QUEUE_CAPACITY),
+            probes: Mesh::new(clock.clone(), spec.seed, base_rules.clone(), QUEUE_CAPACITY),
             planned: Vec::new(),
             planned_links: None,
             dropped: BTreeMap::new(),
-            drops_told: started,
+            drops_reported_at: started,
             started,
-            worst: None,
+            worst_halt: None,
         };
         let shared = Arc::new(Shared { inner: Mutex::new(inner), clock, changed: Notify::new() });
         let mut tasks = JoinSet::new();
         let driven = Arc::clone(&shared);
         tasks.spawn(async move { driven.drive().await });
         let commands = machine::default_commands();
-        Self { spec, session, clean, shared, handles: Arc::default(), commands, started, tasks }
+        Self { spec, session, base_rules, shared, handles: Arc::default(), commands, started, tasks }
     }
 
     /// Registers a host without starting its node.
-    fn make(&mut self, id: NodeId) {
+    fn create_node(&mut self, id: NodeId) {
         let clock = self.shared.clock.for_node();
-        let place =
-            Place { node: id, clock: clock.clone(), clean: self.clean.clone(), shared: Arc::downgrade(&self.shared) };
-        let node = OwnNode {
+        let network = NodeNetwork {
+            node: id,
+            clock: clock.clone(),
+            base_rules: self.base_rules.clone(),
+            shared: Arc::downgrade(&self.shared),
+        };
+        let node = LocalNodeConfig {
             id,
             cluster: u128::from(self.spec.seed) << 1 | 1,
             name: NAME,
@@ -310,16 +314,16 @@ impl Simulated {
             timing: self.spec.timing,
             clock,
             commands: self.commands,
-            clean: &self.clean,
-            folder: None,
+            base_rules: &self.base_rules,
+            data_dir: None,
         };
-        let (service, direct) = node.make(Arc::new(place));
-        let handle = member::handle(Dated { direct, service: Arc::clone(&service) });
+        let (service, direct) = node.create_node(Arc::new(network));
+        let handle = member::handle(SimulatedPort { direct, service: Arc::clone(&service) });
         lock(&self.handles).insert(id.to_string(), handle);
-        let (requests, asked) = mpsc::channel(REQUESTS_MAX);
-        let (transfers, wanted) = mpsc::channel(16);
+        let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
+        let (transfers, transfer_receiver) = mpsc::channel(16);
         let shared = Arc::clone(&self.shared);
-        self.tasks.spawn(async move { shared.serve(id, asked, wanted).await });
+        self.tasks.spawn(async move { shared.serve(id, request_receiver, transfer_receiver).await });
         let host = Host {
             disk: service.spec.disk.rules(),
             clock_rate: ClockRate::NORMAL,
@@ -330,7 +334,7 @@ impl Simulated {
             reported_at: None,
             is_up: false,
             paused: false,
-            halts_on_purpose: false,
+            is_halt_expected: false,
             last_command: None,
             link: None,
             clients: BTreeMap::new(),
@@ -346,9 +350,9 @@ impl Launcher for Simulated {
         CAPABILITIES
     }
 
-    fn origin(&self) -> Origin {
+    fn info(&self) -> ClusterInfo {
         let (cluster, real) = self.shared.clock.pace();
-        Origin {
+        ClusterInfo {
             name: NAME.into(),
             hosting: Hosting::InProcess,
             seed: self.spec.seed,
@@ -372,7 +376,7 @@ impl Launcher for Simulated {
 
     fn shutdown(&mut self) -> BoxFuture<'_, String> {
         self.tasks.abort_all();
-        Box::pin(std::future::ready(crate::session::launcher::ALL_ENDED.to_owned()))
+        Box::pin(std::future::ready(crate::session::launcher::SHUTDOWN_MESSAGE.to_owned()))
     }
 
     fn process_status(&self) -> Option<&dyn ProcessStatus> {
@@ -412,8 +416,8 @@ impl ProcessStatus for Simulated {
         Some(if host.paused { RunState::Paused } else { host.service.run_state() })
     }
 
-    fn worst(&self) -> Option<HaltReason> {
-        lock(&self.shared.inner).worst
+    fn worst_halt(&self) -> Option<HaltReason> {
+        lock(&self.shared.inner).worst_halt
     }
 }
 
@@ -465,7 +469,7 @@ impl DiskControl for Simulated {
         let mut inner = self.shared.lock();
         for node in nodes {
             if let Some(host) = inner.hosts.get_mut(node) {
-                host.halts_on_purpose = true;
+                host.is_halt_expected = true;
             }
         }
     }
@@ -477,7 +481,7 @@ impl MembershipControl for Simulated {
             if node.0 > NODES_MAX {
                 return Err(format!("a simulated cluster has at most {NODES_MAX} nodes, including removed ones"));
             }
-            self.make(node);
+            self.create_node(node);
             self.shared.lock().start(node);
         }
         Ok(String::new())
@@ -496,7 +500,7 @@ mod tests {
     use crate::model::{Answer, ClusterView, SafetyVerdict, grammar};
 
     #[tokio::test(start_paused = true)]
-    async fn a_broken_rule_halts_all_nodes_and_is_shown() {
+    async fn safety_violation_halts_all_nodes() {
         let spec = Spec { seed: 5, ..Spec::new(3).real_time() };
         let simulated = Simulated::started(&spec);
         let shared = Arc::clone(&simulated.shared);

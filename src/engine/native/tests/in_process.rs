@@ -24,8 +24,8 @@ async fn cluster_elects_leader_and_applies_writes() {
     assert_eq!(cluster.value("read a").await, "1");
     assert_eq!(cluster.value("read n").await, "5");
     cluster.good("wait converged").await;
-    let heard = cluster.end().await;
-    assert!(!heard.iter().any(|what| what.contains("Crashed")), "nodes that are shut down did not crash: {heard:#?}");
+    let events = cluster.end().await;
+    assert!(!events.iter().any(|text| text.contains("Crashed")), "nodes that are shut down did not crash: {events:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,7 +145,7 @@ async fn slow_state_machine_does_not_delay_heartbeats() {
     let leads = |view: &ClusterView| {
         view.leader().map(|leader| (leader.id, leader.status().map(|status| status.hard_state.current_term)))
     };
-    let view = cluster.until("a leader is told", |view| view.leader().is_some()).await;
+    let view = cluster.until("a leader is reported", |view| view.leader().is_some()).await;
     let led = leads(&view);
     let sent = heartbeats_sent(&view);
     cluster.all_good(&["load 100/s 500ms", "submit SET a 1", "wait converged"]).await;
@@ -185,19 +185,19 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
     fs::remove_dir_all(data.join("node-3")).unwrap();
     for restored in [false, true] {
         if restored {
-            assert!(!data.join("node-3").exists(), "a folder that is refused is not made");
+            assert!(!data.join("node-3").exists(), "the missing directory should not be recreated");
             copy(&backup, &data.join("node-3"));
         }
         let mut cluster = Driven::start(spec.clone());
         cluster.all_good(&["wait leader", "submit SET b 1"]).await;
         assert_eq!(cluster.value("read a").await, "2");
-        let why = if restored {
+        let message = if restored {
             "is an older copy of the node's data directory"
         } else {
             "is empty, but previously held this node's data"
         };
         match cluster.ask("restart n3").await {
-            Answer::Refused { why: said, .. } => assert!(said.contains(why), "{said}"),
+            Answer::Refused { why: actual, .. } => assert!(actual.contains(message), "{actual}"),
             other => panic!("{other:?}"),
         }
         cluster.good("quit").await;
@@ -211,7 +211,7 @@ async fn wiped_or_rolled_back_node_refuses_to_start() {
     cluster.good("wait leader").await;
     let answer = cluster.ask("restart n3").await;
     assert!(
-        matches!(&answer, Answer::Refused { why, .. } if why.contains("previously held this node's data")),
+        matches!(&answer, Answer::Refused { why: message, .. } if message.contains("previously held this node's data")),
         "{answer:?}"
     );
     assert_eq!(cluster.value("read b").await, "1");
@@ -224,10 +224,13 @@ async fn impossible_wait_is_refused_immediately() {
     // Waiting for a condition that is already true succeeds even while the clock is stopped.
     cluster.all_good(&["wait leader", "wait converged", "stop", "wait applied n1 1", "resume"]).await;
     // These waits outlast the test's timeout, so the test passes only if they are refused early.
-    let mut refused = async |before: &str, line: &str, says: &str| {
+    let mut refused = async |before: &str, line: &str, expected: &str| {
         cluster.good(before).await;
         let answer = cluster.ask(&format!("{line} timeout 10m")).await;
-        assert!(matches!(&answer, Answer::Refused { why, .. } if why.contains(says)), "{line}: {answer:?}");
+        assert!(
+            matches!(&answer, Answer::Refused { why: message, .. } if message.contains(expected)),
+            "{line}: {answer:?}"
+        );
     };
     refused("status", "wait applied n9 1", "there is no n9").await;
     refused("status", "wait down n9", "there is no n9").await;
@@ -259,7 +262,7 @@ async fn operations_succeed_immediately_after_heal() {
         ("isolate all", "heal all", "wait leader"),
     ] {
         cluster.all_good(&["heal", "wait converged", fault]).await;
-        cluster.until("nobody leads", |view| view.leader().is_none()).await;
+        cluster.until("there is no leader", |view| view.leader().is_none()).await;
         cluster.all_good(&[heal, line]).await;
     }
     cluster.end().await;

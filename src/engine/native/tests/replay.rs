@@ -13,12 +13,12 @@ use crate::util::sweep::sweep;
 use crate::util::sync::lock;
 
 /// Runs are compared for this many microseconds of cluster time.
-const LOOKED_AT_US: u64 = 1_500_000;
+const COMPARED_US: u64 = 1_500_000;
 
 /// Runs the operations in a simulation, and returns its early events and its replay script.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
     let (mut session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let watched = async {
         for (line, id) in lines.iter().zip(1..) {
             let operation = grammar::parse(line).expect("the operation should parse");
@@ -29,16 +29,16 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
                 .expect("the session should accept requests");
             loop {
                 match session.observations.recv().await.expect("the session should be open") {
-                    Observation::Event(event) => told.push(event),
+                    Observation::Event(event) => reported.push(event),
                     Observation::Branch { name, .. } => panic!("unexpected switch to branch {name}"),
                     Observation::Answered { answer, .. } => break assert!(answer.is_good(), "{line}: {answer:?}"),
                 }
             }
         }
-        while session.view.borrow().now_us < LOOKED_AT_US + 100_000 {
+        while session.view.borrow().now_us < COMPARED_US + 100_000 {
             tokio::select! {
                 seen = session.observations.recv() => match seen.expect("the session should be open") {
-                    Observation::Event(event) => told.push(event),
+                    Observation::Event(event) => reported.push(event),
                     other => panic!("unexpected observation: {other:?}"),
                 },
                 changed = session.view.changed() => changed.expect("the session should be open"),
@@ -47,12 +47,12 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
     };
     tokio::time::timeout(TIMEOUT, watched).await.expect("the run should finish in time");
     while let Ok(Observation::Event(event)) = session.observations.try_recv() {
-        told.push(event);
+        reported.push(event);
     }
     drop(session);
     assert_eq!(guard.ended().await, None);
     let run = lock(&run)[0].1.clone();
-    let early = told.iter().filter(|event| event.at_us < LOOKED_AT_US);
+    let early = reported.iter().filter(|event| event.at_us < COMPARED_US);
     (early.map(|event| format!("{event:?}")).collect(), run)
 }
 
@@ -75,8 +75,8 @@ async fn replay_string_reproduces_every_event() {
 
 #[test]
 fn invalid_replay_string_is_rejected() {
-    for wrong in ["", "a", "AAAA", "BTAuMS4w"] {
-        assert_eq!(wrong.parse::<RunScript>(), Err(RunScriptError::Unreadable), "{wrong}");
+    for invalid in ["", "a", "AAAA", "BTAuMS4w"] {
+        assert_eq!(invalid.parse::<RunScript>(), Err(RunScriptError::Unreadable), "{invalid}");
     }
 }
 
@@ -87,9 +87,9 @@ fn simulated(seed: u64) -> Driven {
 }
 
 /// Returns the message in an answer.
-fn said(answer: &Answer) -> &str {
+fn message(answer: &Answer) -> &str {
     match answer {
-        Answer::Done(said) | Answer::Refused { why: said, .. } => said,
+        Answer::Done(message) | Answer::Refused { why: message, .. } => message,
         other => panic!("{other:?}"),
     }
 }
@@ -101,27 +101,27 @@ async fn rewind_creates_an_independent_branch() {
     let before_us = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now_us;
     cluster.all_good(&["submit SET a 2", "wait converged"]).await;
     let back = cluster.good(&format!("rewind {before_us}us other")).await;
-    assert!(said(&back).contains("on other") && said(&back).contains("main is kept"), "{back:?}");
+    assert!(message(&back).contains("on other") && message(&back).contains("main is kept"), "{back:?}");
     let view = cluster.until("the other branch is seen", |view| view.branch == "other").await;
     assert!(view.now_us < before_us + 1_000_000, "{} {before_us}", view.now_us);
     assert_eq!(cluster.value("read a").await, "1");
     cluster.all_good(&["submit SET a 3", "wait converged"]).await;
-    cluster.until("what happened is told", |view| view.now_us > before_us + 500_000).await;
+    cluster.until("the events are reported", |view| view.now_us > before_us + 500_000).await;
     let compared = cluster.good("compare main").await;
-    let words = ["events are the same", "on other at", "on main at"];
-    assert!(words.iter().all(|word| said(&compared).contains(word)), "{compared:?}");
+    let expected = ["events are the same", "on other at", "on main at"];
+    assert!(expected.iter().all(|word| message(&compared).contains(word)), "{compared:?}");
     cluster.good("branch main").await;
     assert_eq!(cluster.value("read a").await, "2");
     cluster.good("branch other").await;
     assert_eq!(cluster.value("read a").await, "3");
-    for (wrong, words) in [
+    for (invalid, expected) in [
         ("rewind 10h", "specify an earlier time"),
         ("rewind 0s main", "branch main already exists"),
         ("branch nowhere", "there is no branch nowhere"),
         ("compare other", "is the current branch"),
     ] {
-        let refused = cluster.ask(wrong).await;
-        assert!(!refused.is_good() && said(&refused).contains(words), "{wrong}: {refused:?}");
+        let refused = cluster.ask(invalid).await;
+        assert!(!refused.is_good() && message(&refused).contains(expected), "{invalid}: {refused:?}");
     }
     cluster.end().await;
 }
@@ -136,14 +136,17 @@ async fn switching_branches_fails_pending_operations() {
     }
     let mut answers = BTreeMap::new();
     while answers.len() < 2 {
-        let heard = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv())
+        let observation = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv())
             .await
             .expect("an answer should arrive in time");
-        if let Observation::Answered { id, answer } = heard.expect("the session should be open") {
+        if let Observation::Answered { id, answer } = observation.expect("the session should be open") {
             answers.insert(id, answer);
         }
     }
-    assert!(matches!(&answers[&1_001], Answer::TimedOut { why } if why.contains("switched branches")), "{answers:?}");
+    assert!(
+        matches!(&answers[&1_001], Answer::TimedOut { why: reason } if reason.contains("switched branches")),
+        "{answers:?}"
+    );
     assert!(answers[&1_002].is_good(), "{answers:?}");
     cluster.end().await;
 }
@@ -152,19 +155,19 @@ async fn switching_branches_fails_pending_operations() {
 async fn breakpoint_stops_the_clock_and_step_advances_it() {
     let mut cluster = simulated(4);
     cluster.all_good(&["wait leader", "break n9 becomes leader", "break term>=2", "crash leader"]).await;
-    let view = cluster.until("the clock stands still", |view| view.stopped).await;
+    let view = cluster.until("the clock is stopped", |view| view.stopped).await;
     let terms = |view: &ClusterView| view.nodes.iter().filter_map(|node| node.term).max();
     assert_eq!(terms(&view), Some(Term(2)), "{view:#?}");
-    assert!(view.leader().is_none_or(|leader| !leader.is_running()), "nobody has won yet");
+    assert!(view.leader().is_none_or(|leader| !leader.is_running()), "the election should be undecided");
     let mut votes = 0;
     for _ in 0..40 {
         let before_us = cluster.view().now_us;
         let step = cluster.good("step").await;
-        assert!(said(&step).starts_with("stopped at"), "{step:?}");
-        votes += u64::from(said(&step).contains("RequestVote"));
+        assert!(message(&step).starts_with("stopped at"), "{step:?}");
+        votes += u64::from(message(&step).contains("RequestVote"));
         assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");
     }
-    assert!(votes >= 2, "they are asked for, and answered");
+    assert!(votes >= 2, "the steps should show a vote request and its reply");
     assert!(
         cluster.heard.iter().any(|line| line.contains("the clock stopped at a breakpoint: term>=2")),
         "{:?}",
@@ -173,9 +176,9 @@ async fn breakpoint_stops_the_clock_and_step_advances_it() {
     cluster.all_good(&["resume", "wait leader"]).await;
     cluster.good("break message all type=AppendEntries").await;
     let refused = cluster.ask("break term>=2").await;
-    assert!(said(&refused).contains("is already true"), "{refused:?}");
+    assert!(message(&refused).contains("is already true"), "{refused:?}");
     cluster.good("load 10/s").await;
-    cluster.until("the breakpoint before still counts", |view| view.stopped).await;
+    cluster.until("the earlier breakpoint stops the clock", |view| view.stopped).await;
     cluster.end().await;
 }
 
@@ -183,32 +186,32 @@ async fn breakpoint_stops_the_clock_and_step_advances_it() {
 async fn held_message_can_be_delivered_dropped_or_duplicated() {
     let mut cluster = simulated(5);
     let leader = cluster
-        .until("somebody leads", |view| view.leader().is_some())
+        .until("there is a leader", |view| view.leader().is_some())
         .await
         .leader()
         .expect("there should be a leader")
         .id;
     let refused = cluster.ask("release").await;
-    assert!(said(&refused).contains("no message is being held"), "{refused:?}");
-    for (release, what) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
+    assert!(message(&refused).contains("no message is being held"), "{refused:?}");
+    for (release, text) in [("release", "arrives now"), ("release drop", "is lost"), ("release twice", "twice")] {
         cluster.good(&format!("hold {leader} type=AppendEntries")).await;
         // The write commits despite the held message, because the other followers form a majority.
         cluster.good("submit SET a 1").await;
         let released = cluster.good(release).await;
-        assert!(said(&released).contains(&format!("AppendEntries from {leader}")), "{released:?}");
-        assert!(said(&released).contains(what), "{released:?}");
+        assert!(message(&released).contains(&format!("AppendEntries from {leader}")), "{released:?}");
+        assert!(message(&released).contains(text), "{released:?}");
         assert!(cluster.heard.iter().any(|line| line.contains("is being held: use release")), "{:?}", cluster.heard);
         cluster.good("wait converged").await;
     }
     let follower = (1..=5).map(NodeId).find(|node| *node != leader).expect("there should be a follower");
     cluster.all_good(&[&format!("crash-after {follower} 3"), "submit SET b 1", &format!("wait down {follower}")]).await;
     let refused = cluster.ask(&format!("crash-after {follower} 1")).await;
-    assert!(said(&refused).contains("is not running"), "{refused:?}");
+    assert!(message(&refused).contains("is not running"), "{refused:?}");
     cluster.all_good(&[&format!("restart {follower}"), "wait converged"]).await;
     let ran_out = cluster.good(&format!("campaign {follower}")).await;
-    assert!(said(&ran_out).contains("expired"), "{ran_out:?}");
+    assert!(message(&ran_out).contains("expired"), "{ran_out:?}");
     let refused = cluster.ask(&format!("campaign {leader}")).await;
-    assert!(said(&refused).contains("is the leader"), "{refused:?}");
+    assert!(message(&refused).contains("is the leader"), "{refused:?}");
     assert!(cluster.heard.iter().any(|line| line.contains("BecamePreCandidate")), "{:?}", cluster.heard);
     cluster.end().await;
 }
@@ -219,22 +222,22 @@ fn observing_a_simulation_keeps_its_fingerprint() {
         let plan = || RunPlan::draw(seed, Profile::Everything, &Limits { events: Some(3_000), ..Limits::default() });
         let ran = World::new(plan(), None).run();
         assert_eq!(ran.violation, None, "seed {seed}");
-        let mut looked_at = DrivenWorld::from_plan(plan());
+        let mut observed = DrivenWorld::from_plan(plan());
         let mut events = 0;
         for part in 1..=50 {
-            looked_at.run_until(ran.virtual_us * part / 50);
-            events += looked_at.take_events().len();
-            assert!(looked_at.violation().is_none(), "seed {seed}");
+            observed.run_until(ran.virtual_us * part / 50);
+            events += observed.take_events().len();
+            assert!(observed.violation().is_none(), "seed {seed}");
         }
         assert!(events > 0, "seed {seed}: the observer saw no events");
-        assert_eq!(looked_at.fingerprint(), ran.fingerprint, "seed {seed}");
+        assert_eq!(observed.fingerprint(), ran.fingerprint, "seed {seed}");
     }
 }
 
 #[tokio::test]
 async fn seeded_run_shows_generated_writes_and_faults() {
-    let drawn = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
-    let script = RunScript::of_seed(5, drawn, Pace { cluster: 10, real: 1 });
+    let plan = SeedPlan { profile: Profile::Crash, limits: Limits { nodes: Some(3), ..Limits::default() } };
+    let script = RunScript::of_seed(5, plan, Pace { cluster: 10, real: 1 });
     let again: RunScript = script.to_string().parse().expect("the replay string should parse");
     assert_eq!((&again, again.nodes), (&script, 3));
     let (session, guard, _) = start_exact(Spec::new(3), again).expect("the cluster should start");
@@ -256,7 +259,7 @@ async fn seeded_run_shows_generated_writes_and_faults() {
 /// Enabling a mutant affects the whole process, so this test must run in its own process.
 #[cfg(feature = "mutants")]
 #[tokio::test]
-#[ignore = "needs a process of its own and the name of a bug"]
+#[ignore = "needs a separate process and the name of a mutant"]
 async fn breakpoint_stops_at_violation_of_enabled_mutant() {
     crate::support::mutants::activate_from_env();
     let failing = (1..).find_map(|seed| {
@@ -264,14 +267,14 @@ async fn breakpoint_stops_at_violation_of_enabled_mutant() {
         ran.violation.map(|(violation, at_us)| (seed, violation.to_string(), at_us))
     });
     let (seed, violation, at_us) = failing.expect("some seed should find the bug");
-    let drawn = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
-    let script = RunScript::of_seed(seed, drawn, Pace { cluster: 10, real: 1 });
+    let plan = SeedPlan { profile: Profile::Everything, limits: Limits::default() };
+    let script = RunScript::of_seed(seed, plan, Pace { cluster: 10, real: 1 });
     let (session, guard, _) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
     let mut cluster = Driven::over((session, guard));
     cluster.good("break violation").await;
-    let view = cluster.until("the clock stands still", |view| view.stopped).await;
-    let told = view.safety.violations().next().map(|rule| rule.verdict.to_string());
-    println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {told:?}", view.now_us);
+    let view = cluster.until("the clock is stopped", |view| view.stopped).await;
+    let reported = view.safety.violations().next().map(|rule| rule.verdict.to_string());
+    println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);
     assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
-    assert!(told.is_some_and(|told| told.contains(&violation)), "{violation}: {:#?}", view.safety);
+    assert!(reported.is_some_and(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
 }

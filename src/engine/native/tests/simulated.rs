@@ -15,13 +15,13 @@ fn spec(nodes: u64, seed: u64) -> Spec {
 
 /// Runs the operations in order, and asserts that each succeeds with the expected text.
 async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
-    for (line, said) in lines {
+    for (line, expected) in lines {
         let answer = session
             .ask(grammar::parse(line).expect("the operation should parse"))
             .await
             .expect("the session should be open");
         let text = narrate::answer(&answer);
-        assert!(answer.is_good() && text.contains(said), "{line}: {text}");
+        assert!(answer.is_good() && text.contains(expected), "{line}: {text}");
     }
 }
 
@@ -37,7 +37,7 @@ async fn simulation_runs_faster_than_real_time() {
     let view = session.view.borrow().clone();
     assert_ne!(view.leader().map(|leader| leader.id), before);
     assert!(view.real_us > 60_000_000, "a minute has passed for the session");
-    assert!(began.elapsed().as_secs() < 60, "and not for this test");
+    assert!(began.elapsed().as_secs() < 60, "less than a minute of real time should pass");
     drop(session);
     assert_eq!(guard.ended().await, None);
 }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::error::{TryRecvError, TrySendError};
 use tokio::sync::{mpsc, watch};
 
 use super::checkpoints::Checkpoints;
-use super::run::{ASKED_AGAIN, Moment, Run};
+use super::run::{FIRST_REPLAY_ID, Moment, Run};
 use super::script::RunScript;
 use crate::engine::native::Spec;
 use crate::model::narrate::sentence;
@@ -30,7 +30,7 @@ use crate::util::units::{clock, counted};
 const STEP_MS: u64 = 10;
 
 /// How long the simulation thread sleeps when the console's event queue is full.
-const FULL: Duration = Duration::from_millis(1);
+const BACKPRESSURE_DELAY: Duration = Duration::from_millis(1);
 
 /// The name of the initial branch.
 const MAIN: &str = "main";
@@ -39,29 +39,29 @@ const MAIN: &str = "main";
 const BRANCHES_MAX: usize = 8;
 
 /// The maximum length of a `step`, in milliseconds of real time.
-const QUIET_MS: u64 = 60_000;
+const STEP_TIMEOUT_MS: u64 = 60_000;
 
 /// The name and replay script of each branch, starting with the current one.
 pub type BranchScripts = Vec<(String, RunScript)>;
 
 /// The channels between the simulation thread and the console.
 pub(super) struct Console {
-    pub(super) asked: mpsc::Receiver<Request>,
-    pub(super) told: mpsc::Sender<Observation>,
+    pub(super) requests: mpsc::Receiver<Request>,
+    pub(super) observer: mpsc::Sender<Observation>,
     pub(super) view: watch::Sender<Arc<ClusterView>>,
     pub(super) scripts: Arc<Mutex<BranchScripts>>,
 }
 
 impl Console {
     /// Sends an event or answer to the console. Returns `false` if the console has exited.
-    fn tell(&self, mut observation: Observation) -> bool {
+    fn send(&self, mut observation: Observation) -> bool {
         // Block the thread instead of awaiting, so that virtual time does not advance.
-        while let Err(unsent) = self.told.try_send(observation) {
+        while let Err(unsent) = self.observer.try_send(observation) {
             match unsent {
                 TrySendError::Full(again) => observation = again,
                 TrySendError::Closed(_) => return false,
             }
-            std::thread::sleep(FULL);
+            std::thread::sleep(BACKPRESSURE_DELAY);
         }
         true
     }
@@ -76,65 +76,65 @@ struct Branch {
 pub(super) struct Branches {
     script: RunScript,
     console: Console,
-    present: Branch,
+    current: Branch,
     /// The inactive branches, with the most recently used one last.
     others: Vec<Branch>,
     breakpoint: Option<Breakpoint>,
     /// The operations that have not been answered yet.
     waiting: BTreeSet<OperationId>,
     /// The request that is being carried out.
-    asking: OperationId,
+    current_request: OperationId,
     checkpoints: Checkpoints,
 }
 
 impl Branches {
     pub(super) fn new(spec: Spec, script: RunScript, run: Run, console: Console) -> Self {
-        let present = Branch { name: MAIN.to_owned(), run };
+        let current = Branch { name: MAIN.to_owned(), run };
         let others = Vec::new();
         let waiting = BTreeSet::new();
-        let checkpoints = Checkpoints::new(spec, script.drawn.clone());
-        Self { script, console, present, others, breakpoint: None, waiting, asking: 0, checkpoints }
+        let checkpoints = Checkpoints::new(spec, script.seed_plan.clone());
+        Self { script, console, current, others, breakpoint: None, waiting, current_request: 0, checkpoints }
     }
 
     /// Replays the script, and then runs in real time until the console exits or the cluster stops.
     pub(super) fn serve(mut self) -> Option<HaltReason> {
         let until = Moment::Real(self.script.live_from_ms());
-        let asked = std::mem::take(&mut self.script.asked);
-        let Self { present, console, .. } = &mut self;
-        present.run.repeat(&asked, until, &mut |observation| _ = console.tell(observation));
-        self.note_scripts();
+        let operations = std::mem::take(&mut self.script.operations);
+        let Self { current, console, .. } = &mut self;
+        current.run.replay(&operations, until, &mut |observation| _ = console.send(observation));
+        self.update_scripts();
         let mut due = std::time::Instant::now();
-        while self.take_requests() && self.go_on() {
-            self.show();
-            self.checkpoints.keep_up(&self.present.run);
+        while self.take_requests() && self.tick() {
+            self.publish_view();
+            self.checkpoints.build_next(&self.current.run);
             // If the simulation has fallen behind real time, do not speed up to compensate.
             let now = std::time::Instant::now();
             let step = Duration::from_millis(STEP_MS);
             due = (due + step).max(now.checked_sub(step).unwrap_or(now));
             std::thread::sleep(due.saturating_duration_since(now));
         }
-        self.present.run.end()
+        self.current.run.end()
     }
 
     /// Handles the console's queued requests. Returns `false` if the console has exited.
     fn take_requests(&mut self) -> bool {
         loop {
-            let request = match self.console.asked.try_recv() {
+            let request = match self.console.requests.try_recv() {
                 Ok(request) => request,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
             };
             let id = request.id;
             self.waiting.insert(id);
-            self.asking = id;
+            self.current_request = id;
             let answer = match &request.operation {
-                Operation::Simulation(operation) => match self.travel(&operation.clone()) {
+                Operation::Simulation(operation) => match self.navigate(&operation.clone()) {
                     Some(answer) => Some(answer),
-                    None => self.present.run.ask(request),
+                    None => self.current.run.submit(request),
                 },
-                _ => self.present.run.ask(request),
+                _ => self.current.run.submit(request),
             };
-            self.note_scripts();
+            self.update_scripts();
             if let Some(answer) = answer {
                 self.answer(id, answer);
             }
@@ -143,84 +143,85 @@ impl Branches {
 
     fn answer(&mut self, id: OperationId, answer: Answer) {
         if self.waiting.remove(&id) {
-            self.console.tell(Observation::Answered { id, answer });
+            self.console.send(Observation::Answered { id, answer });
         }
     }
 
     /// Advances the simulation by one step, or until a breakpoint. Returns `false` if the cluster
     /// has shut down.
-    fn go_on(&mut self) -> bool {
-        if self.present.run.is_over() && !self.present.run.is_stopped() {
-            self.ask(Operation::Stop);
-            self.say("the run of this seed has finished with no violations: rewind or quit".to_owned());
+    fn tick(&mut self) -> bool {
+        if self.current.run.is_over() && !self.current.run.is_stopped() {
+            self.submit(Operation::Stop);
+            self.notify("the run of this seed has finished with no violations: rewind or quit".to_owned());
         }
-        let Some(breakpoint) = self.breakpoint else { return self.pass(STEP_MS) };
+        let Some(breakpoint) = self.breakpoint else { return self.advance(STEP_MS) };
         for _ in 0..STEP_MS {
-            if !self.pass(1) {
+            if !self.advance(1) {
                 return false;
             }
-            if self.present.run.is_reached(breakpoint) {
+            if self.current.run.is_reached(breakpoint) {
                 self.breakpoint = None;
-                self.present.run.watch_for(None);
-                self.ask(Operation::Stop);
-                self.say(format!("the clock stopped at a breakpoint: {breakpoint}"));
+                self.current.run.watch_for(None);
+                self.submit(Operation::Stop);
+                self.notify(format!("the clock stopped at a breakpoint: {breakpoint}"));
                 break;
             }
         }
         true
     }
 
-    fn pass(&mut self, ms: u64) -> bool {
-        let Self { present, console, waiting, .. } = self;
-        let to_ms = present.run.at_ms + ms;
-        present.run.pass(to_ms, &mut |observation| {
+    fn advance(&mut self, ms: u64) -> bool {
+        let Self { current, console, waiting, .. } = self;
+        let to_ms = current.run.at_ms + ms;
+        current.run.advance(to_ms, &mut |observation| {
             let is_wanted = match &observation {
                 Observation::Answered { id, .. } => waiting.remove(id),
                 Observation::Event(_) | Observation::Branch { .. } => true,
             };
             if is_wanted {
-                console.tell(observation);
+                console.send(observation);
             }
         })
     }
 
     /// Executes an operation and records it in the replay script, discarding its answer.
-    fn ask(&mut self, operation: Operation) {
-        self.present.run.ask(Request::new(ASKED_AGAIN, operation));
-        self.note_scripts();
+    fn submit(&mut self, operation: Operation) {
+        self.current.run.submit(Request::new(FIRST_REPLAY_ID, operation));
+        self.update_scripts();
     }
 
     /// Shows a message on the console without recording it as an event of the run.
-    fn say(&self, what: String) {
-        let number = self.present.run.events.back().map_or(0, |last| last.number);
-        let event = ClusterEvent { number, at_us: self.present.run.now_us(), what: ClusterEventKind::Clock { what } };
-        self.console.tell(Observation::Event(Arc::new(event)));
+    fn notify(&self, text: String) {
+        let number = self.current.run.events.back().map_or(0, |last| last.number);
+        let event =
+            ClusterEvent { number, at_us: self.current.run.now_us(), what: ClusterEventKind::Clock { what: text } };
+        self.console.send(Observation::Event(Arc::new(event)));
     }
 
     /// Forwards the latest view to the console.
-    fn show(&mut self) {
-        let view = &mut self.present.run.session.view;
+    fn publish_view(&mut self) {
+        let view = &mut self.current.run.session.view;
         if view.has_changed().unwrap_or(false) {
             let mut seen = view.borrow_and_update().clone();
-            Arc::make_mut(&mut seen).branch.clone_from(&self.present.name);
+            Arc::make_mut(&mut seen).branch.clone_from(&self.current.name);
             self.console.view.send_replace(seen);
         }
     }
 
-    fn note_scripts(&self) {
-        let all = std::iter::once(&self.present).chain(self.others.iter().rev());
+    fn update_scripts(&self) {
+        let all = std::iter::once(&self.current).chain(self.others.iter().rev());
         *lock(&self.console.scripts) =
             all.map(|branch| (branch.name.clone(), branch.run.script(&self.script))).collect();
     }
 
     /// Executes an operation on branches, steps or breakpoints. Returns `None` for other
     /// operations.
-    fn travel(&mut self, operation: &SimulationOperation) -> Option<Answer> {
+    fn navigate(&mut self, operation: &SimulationOperation) -> Option<Answer> {
         let done = match operation {
             SimulationOperation::Step => Ok(self.step()),
             SimulationOperation::Rewind { to_us, branch } => self.rewind(*to_us, branch.as_deref()),
             SimulationOperation::Branch(None) => Ok(self.list()),
-            SimulationOperation::Branch(Some(name)) => self.go_to(name),
+            SimulationOperation::Branch(Some(name)) => self.switch_to_named(name),
             SimulationOperation::Compare(name) => self.compare(name),
             SimulationOperation::Break(breakpoint) => self.set_breakpoint(*breakpoint),
             SimulationOperation::Campaign(_)
@@ -230,15 +231,15 @@ impl Branches {
         };
         Some(match done {
             Ok(done) => Answer::Done(done),
-            Err(why) => Answer::Refused { code: RefusalCode::OutOfBounds, why },
+            Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, why: reason },
         })
     }
 
     fn set_breakpoint(&mut self, breakpoint: Option<Breakpoint>) -> Result<String, String> {
-        if let Some(breakpoint) = breakpoint.filter(|breakpoint| self.present.run.is_reached(*breakpoint)) {
+        if let Some(breakpoint) = breakpoint.filter(|breakpoint| self.current.run.is_reached(*breakpoint)) {
             return Err(format!("{breakpoint} is already true"));
         }
-        self.present.run.watch_for(breakpoint);
+        self.current.run.watch_for(breakpoint);
         self.breakpoint = breakpoint;
         Ok(match breakpoint {
             Some(breakpoint) => format!("the clock will stop at {breakpoint}"),
@@ -248,24 +249,24 @@ impl Branches {
 
     /// Advances until a message is delivered or an event is emitted, and then stops the clock.
     fn step(&mut self) -> String {
-        self.present.run.take_arrived();
-        if self.present.run.is_stopped() {
-            self.ask(Operation::Resume);
+        self.current.run.take_arrived();
+        if self.current.run.is_stopped() {
+            self.submit(Operation::Resume);
         }
-        let before = self.present.run.told();
-        let until_ms = self.present.run.at_ms + QUIET_MS;
+        let before = self.current.run.event_count();
+        let until_ms = self.current.run.at_ms + STEP_TIMEOUT_MS;
         let mut arrived = Vec::new();
-        while arrived.is_empty() && self.present.run.told() == before && self.present.run.at_ms < until_ms {
-            if !self.pass(1) {
+        while arrived.is_empty() && self.current.run.event_count() == before && self.current.run.at_ms < until_ms {
+            if !self.advance(1) {
                 break;
             }
-            arrived = self.present.run.take_arrived();
+            arrived = self.current.run.take_arrived();
         }
-        self.present.run.ignore_arrivals();
-        self.ask(Operation::Stop);
+        self.current.run.ignore_arrivals();
+        self.submit(Operation::Stop);
         // Let the stop take effect, so that an immediate second step finds the clock stopped.
-        self.pass(1);
-        let now = clock(self.present.run.now_us());
+        self.advance(1);
+        let now = clock(self.current.run.now_us());
         if arrived.is_empty() {
             format!("stopped at {now}")
         } else {
@@ -274,33 +275,33 @@ impl Branches {
     }
 
     /// Switches to another branch, and fails the operations that are pending on the old one.
-    fn see(&mut self, branch: Branch) {
-        let left = std::mem::replace(&mut self.present, branch);
+    fn switch_to(&mut self, branch: Branch) {
+        let left = std::mem::replace(&mut self.current, branch);
         self.others.push(left);
         let oldest = self.others.iter().position(|branch| branch.name != MAIN);
         if let Some(oldest) = oldest.filter(|_| self.others.len() > BRANCHES_MAX) {
             self.checkpoints.park(self.others.remove(oldest).run);
         }
         self.breakpoint = None;
-        let asking = self.asking;
+        let current_request = self.current_request;
         let waiting = std::mem::take(&mut self.waiting);
-        self.waiting = waiting.iter().copied().filter(|id| *id == asking).collect();
-        for id in waiting.into_iter().filter(|id| *id != asking) {
-            let why = "the console switched branches before the operation finished".to_owned();
-            self.console.tell(Observation::Answered { id, answer: Answer::TimedOut { why } });
+        self.waiting = waiting.iter().copied().filter(|id| *id == current_request).collect();
+        for id in waiting.into_iter().filter(|id| *id != current_request) {
+            let reason = "the console switched branches before the operation finished".to_owned();
+            self.console.send(Observation::Answered { id, answer: Answer::TimedOut { why: reason } });
         }
-        self.note_scripts();
-        let name = self.present.name.clone();
-        let at_us = self.present.run.now_us();
-        self.console.tell(Observation::Branch { name, at_us });
+        self.update_scripts();
+        let name = self.current.name.clone();
+        let at_us = self.current.run.now_us();
+        self.console.send(Observation::Branch { name, at_us });
         // Republish the branch's view even if it has not changed.
-        self.present.run.session.view.mark_changed();
+        self.current.run.session.view.mark_changed();
     }
 
-    fn named(&self, name: &str) -> Result<usize, String> {
+    fn find_branch(&self, name: &str) -> Result<usize, String> {
         let found = self.others.iter().position(|branch| branch.name == name);
         found.ok_or_else(|| {
-            if self.present.name == name {
+            if self.current.name == name {
                 format!("{name} is the current branch")
             } else {
                 format!("there is no branch {name}; {}", self.list())
@@ -309,11 +310,11 @@ impl Branches {
     }
 
     fn rewind(&mut self, to_us: u64, name: Option<&str>) -> Result<String, String> {
-        let now_us = self.present.run.now_us();
+        let now_us = self.current.run.now_us();
         if to_us > now_us {
             return Err(format!("the current time is {}: specify an earlier time", clock(now_us)));
         }
-        let is_taken = |name: &str| self.present.name == name || self.others.iter().any(|branch| branch.name == name);
+        let is_taken = |name: &str| self.current.name == name || self.others.iter().any(|branch| branch.name == name);
         let name = match name {
             Some(name) if is_taken(name) => return Err(format!("branch {name} already exists")),
             Some(name) => name.to_owned(),
@@ -323,59 +324,59 @@ impl Branches {
                 .find(|name| !is_taken(name))
                 .unwrap_or_default(),
         };
-        let run = self.checkpoints.run_at(&self.present.run.asked, Moment::Cluster(to_us));
+        let run = self.checkpoints.run_at(&self.current.run.operations, Moment::Cluster(to_us));
         let run = run.ok_or_else(|| "cannot start another simulated cluster".to_owned())?;
-        let left = self.present.name.clone();
-        self.see(Branch { name: name.clone(), run });
+        let left = self.current.name.clone();
+        self.switch_to(Branch { name: name.clone(), run });
         Ok(format!(
             "back at {} on {name}; {left} is kept at {}: use compare {left} or branch {left}",
-            clock(self.present.run.now_us()),
+            clock(self.current.run.now_us()),
             clock(now_us)
         ))
     }
 
-    fn go_to(&mut self, name: &str) -> Result<String, String> {
-        let branch = self.others.remove(self.named(name)?);
-        self.see(branch);
-        Ok(format!("on {name}, at {}", clock(self.present.run.now_us())))
+    fn switch_to_named(&mut self, name: &str) -> Result<String, String> {
+        let branch = self.others.remove(self.find_branch(name)?);
+        self.switch_to(branch);
+        Ok(format!("on {name}, at {}", clock(self.current.run.now_us())))
     }
 
     fn list(&self) -> String {
         let line = |branch: &Branch| format!("{} at {}", branch.name, clock(branch.run.now_us()));
         let others: Vec<_> = self.others.iter().rev().map(line).collect();
         if others.is_empty() {
-            return format!("there is one branch, {}: use rewind to create another", line(&self.present));
+            return format!("there is one branch, {}: use rewind to create another", line(&self.current));
         }
-        format!("current branch: {}; other branches: {}", line(&self.present), others.join(", "))
+        format!("current branch: {}; other branches: {}", line(&self.current), others.join(", "))
     }
 
     /// Describes the first event at which the current branch and the named branch differ.
     fn compare(&self, name: &str) -> Result<String, String> {
-        let here = &self.present;
-        let there = &self.others[self.named(name)?];
+        let here = &self.current;
+        let there = &self.others[self.find_branch(name)?];
         let event = |branch: &Branch, number: usize| {
-            number.checked_sub(branch.run.forgotten).and_then(|place| branch.run.events.get(place).cloned())
+            number.checked_sub(branch.run.discarded_events).and_then(|index| branch.run.events.get(index).cloned())
         };
-        let first = here.run.forgotten.max(there.run.forgotten);
+        let first = here.run.discarded_events.max(there.run.discarded_events);
         let mut same = 0;
         for number in first.. {
             match (event(here, number), event(there, number)) {
                 (Some(one), Some(other)) if one.what == other.what && one.at_us == other.at_us => same += 1,
                 (None, None) => break,
                 (one, other) => {
-                    let tell = |branch: &Branch, event: Option<Arc<ClusterEvent>>| {
-                        let said = event.map(|event| {
-                            let what = sentence(&event).unwrap_or_else(|| "a node reports an event".to_owned());
-                            format!("at {} {what}", clock(event.at_us))
+                    let describe = |branch: &Branch, event: Option<Arc<ClusterEvent>>| {
+                        let text = event.map(|event| {
+                            let text = sentence(&event).unwrap_or_else(|| "a node reports an event".to_owned());
+                            format!("at {} {text}", clock(event.at_us))
                         });
                         format!(
                             "on {} {}",
                             branch.name,
-                            said.unwrap_or_else(|| "nothing more has happened yet".to_owned())
+                            text.unwrap_or_else(|| "nothing more has happened yet".to_owned())
                         )
                     };
                     let same = counted(same, "event is the same", "events are the same");
-                    return Ok(format!("{same}; then {}, and {}", tell(here, one), tell(there, other)));
+                    return Ok(format!("{same}; then {}, and {}", describe(here, one), describe(there, other)));
                 }
             }
         }
@@ -389,6 +390,6 @@ fn arrivals(arrived: &[MessageLabel]) -> String {
     for MessageLabel { from, to, kind } in arrived {
         receivers.entry((*from, *kind)).or_default().push(to.to_string());
     }
-    let said = receivers.into_iter().map(|((from, kind), to)| format!("{from}'s {kind} reaches {}", to.join(" ")));
-    said.collect::<Vec<_>>().join(", ")
+    let text = receivers.into_iter().map(|((from, kind), to)| format!("{from}'s {kind} reaches {}", to.join(" ")));
+    text.collect::<Vec<_>>().join(", ")
 }

@@ -31,7 +31,7 @@ use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 const OPERATIONS_MAX: usize = 256;
 const OBSERVATIONS_MAX: usize = 8_192;
 
-fn no_thread(source: std::io::Error) -> ClusterError {
+fn spawn_error(source: std::io::Error) -> ClusterError {
     ClusterError::Io { doing: "starting a thread for", path: "the simulation".into(), source }
 }
 
@@ -42,15 +42,15 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
         return Err(ClusterError::Nodes { nodes: script.nodes, max: NODES_MAX });
     }
     let spec = Spec { seed: script.seed, nodes: script.nodes, pace: script.pace(), ..spec };
-    let (operations, asked) = mpsc::channel(OPERATIONS_MAX);
-    let (told, observations) = mpsc::channel(OBSERVATIONS_MAX);
-    let (view, seen) = watch::channel(Arc::default());
-    let shown = view.clone();
+    let (operations, requests) = mpsc::channel(OPERATIONS_MAX);
+    let (observer, observations) = mpsc::channel(OBSERVATIONS_MAX);
+    let (view, view_receiver) = watch::channel(Arc::default());
+    let view_sender = view.clone();
     let scripts = Arc::new(Mutex::new(Vec::new()));
-    let console = Console { asked, told, view, scripts: Arc::clone(&scripts) };
+    let console = Console { requests, observer, view, scripts: Arc::clone(&scripts) };
     let (ready, started) = std::sync::mpsc::channel();
     let thread = std::thread::Builder::new().name("simulation".into()).spawn(move || {
-        match Run::start(&spec, script.drawn.as_ref()) {
+        match Run::start(&spec, script.seed_plan.as_ref()) {
             Ok(run) => {
                 let first = run.session.view.borrow().clone();
                 // The console may have exited already.
@@ -63,13 +63,13 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
             }
         }
     });
-    let thread = thread.map_err(no_thread)?;
+    let thread = thread.map_err(spawn_error)?;
     let (first, capabilities, commands) =
-        started.recv().unwrap_or_else(|_| Err(no_thread(std::io::Error::other("it exited immediately"))))?;
-    shown.send_replace(first);
+        started.recv().unwrap_or_else(|_| Err(spawn_error(std::io::Error::other("it exited immediately"))))?;
+    view_sender.send_replace(first);
     let clients = SessionClients::default();
     let backups = Backups::default();
-    let session = Session { operations, observations, view: seen, capabilities, commands, clients, backups };
+    let session = Session { operations, observations, view: view_receiver, capabilities, commands, clients, backups };
     // A panic in the simulation indicates a bug, so report it as a violation.
     let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(HaltReason::Violation)));
     Ok((session, Guard::new(ended), scripts))

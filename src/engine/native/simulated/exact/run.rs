@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use super::super::hosts::Shared;
 use super::super::{Simulated, serve};
-use super::no_thread;
-use super::script::{AskedAt, RunScript, SeedPlan};
+use super::script::{RunScript, ScriptedOperation, SeedPlan};
+use super::spawn_error;
 use crate::engine::native::Spec;
 use crate::model::{
     Answer, Breakpoint, Capabilities, ClusterEvent, ClusterEventKind, Observation, Operation, OperationId, RefusalCode,
@@ -31,7 +31,7 @@ use crate::util::sync::lock;
 const STEP_MS: u64 = 10;
 
 /// The first ID used for replayed operations, whose answers are discarded.
-pub(super) const ASKED_AGAIN: OperationId = 1 << 61;
+pub(super) const FIRST_REPLAY_ID: OperationId = 1 << 61;
 
 /// The maximum number of events that are kept for comparing runs.
 const EVENTS_MAX: usize = 20_000;
@@ -54,30 +54,31 @@ pub(super) struct Run {
     began: Instant,
     /// Milliseconds of real time since the run began.
     pub(super) at_ms: u64,
-    pub(super) asked: Vec<AskedAt>,
+    pub(super) operations: Vec<ScriptedOperation>,
     /// The most recent events of the run, oldest first.
     pub(super) events: VecDeque<Arc<ClusterEvent>>,
-    pub(super) forgotten: usize,
+    /// The number of older events that have been discarded.
+    pub(super) discarded_events: usize,
 }
 
 impl Run {
     /// Starts a new run. If a plan is given, the run includes clients and faults generated from the
     /// seed.
-    pub(super) fn start(spec: &Spec, drawn: Option<&SeedPlan>) -> Result<Self, ClusterError> {
+    pub(super) fn start(spec: &Spec, seed_plan: Option<&SeedPlan>) -> Result<Self, ClusterError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
-        let runtime = runtime.map_err(no_thread)?;
+        let runtime = runtime.map_err(spawn_error)?;
         let (session, guard, shared, began) = runtime.block_on(async {
-            let simulated = match drawn {
-                Some(drawn) => Simulated::of_plan(spec, drawn.plan(spec.seed)),
+            let simulated = match seed_plan {
+                Some(seed_plan) => Simulated::from_plan(spec, seed_plan.plan(spec.seed)),
                 None => Simulated::started(spec),
             };
             let shared = Arc::clone(&simulated.shared);
             let (session, guard) = serve(spec, simulated);
             (session, guard, shared, Instant::now())
         });
-        let asked = Vec::new();
+        let operations = Vec::new();
         let events = VecDeque::new();
-        Ok(Self { runtime, session, guard, shared, began, at_ms: 0, asked, events, forgotten: 0 })
+        Ok(Self { runtime, session, guard, shared, began, at_ms: 0, operations, events, discarded_events: 0 })
     }
 
     pub(super) const fn capabilities(&self) -> Capabilities {
@@ -85,8 +86,8 @@ impl Run {
     }
 
     /// Returns the total number of events so far.
-    pub(super) fn told(&self) -> usize {
-        self.forgotten + self.events.len()
+    pub(super) fn event_count(&self) -> usize {
+        self.discarded_events + self.events.len()
     }
 
     /// Returns the cluster time in microseconds.
@@ -107,15 +108,15 @@ impl Run {
     }
 
     /// Records and submits a request. Returns the answer if it is available immediately.
-    pub(super) fn ask(&mut self, request: Request) -> Option<Answer> {
+    pub(super) fn submit(&mut self, request: Request) -> Option<Answer> {
         // `Quit` is not recorded, because a replay should keep running.
         if request.operation != Operation::Quit {
             let line = grammar::print(&request.operation);
-            let within = request.within;
-            self.asked.push(AskedAt { at_ms: self.at_ms, line, within });
+            let timeout = request.within;
+            self.operations.push(ScriptedOperation { at_ms: self.at_ms, line, timeout });
         }
         if let Operation::Simulation(operation) = request.operation {
-            return Some(self.meddle(&operation));
+            return Some(self.apply_to_simulator(&operation));
         }
         // If the cluster has shut down, the next attempt to read its events detects that.
         let _ = self.runtime.block_on(self.session.operations.send(request));
@@ -124,21 +125,21 @@ impl Run {
 
     /// Returns whether this run has executed exactly the operations that `script` has up to the
     /// run's current time.
-    pub(super) fn is_part_of(&self, script: &[AskedAt]) -> bool {
-        let next = script.get(self.asked.len());
-        script.starts_with(&self.asked) && next.is_none_or(|next| next.at_ms >= self.at_ms)
+    pub(super) fn is_prefix_of(&self, script: &[ScriptedOperation]) -> bool {
+        let next = script.get(self.operations.len());
+        script.starts_with(&self.operations) && next.is_none_or(|next| next.at_ms >= self.at_ms)
     }
 
     /// Advances the run to `to_ms`. Returns `false` if the cluster has shut down.
-    pub(super) fn pass(&mut self, to_ms: u64, told: &mut dyn FnMut(Observation)) -> bool {
+    pub(super) fn advance(&mut self, to_ms: u64, observe: &mut dyn FnMut(Observation)) -> bool {
         self.at_ms = to_ms;
         let until = self.began + Duration::from_millis(to_ms);
         self.runtime.block_on(async { tokio::time::sleep_until(until).await });
         let planned = std::mem::take(&mut lock(&self.shared.inner).planned);
         for (at_us, fault) in planned {
             let number = self.events.back().map_or(0, |last| last.number);
-            let what = ClusterEventKind::Clock { what: format!("fault injected by the seed: {fault}") };
-            told(Observation::Event(Arc::new(ClusterEvent { number, at_us, what })));
+            let text = ClusterEventKind::Clock { what: format!("fault injected by the seed: {fault}") };
+            observe(Observation::Event(Arc::new(ClusterEvent { number, at_us, what: text })));
         }
         loop {
             match self.session.observations.try_recv() {
@@ -152,10 +153,10 @@ impl Run {
                         self.events.push_back(Arc::clone(event));
                         if self.events.len() > EVENTS_MAX {
                             self.events.pop_front();
-                            self.forgotten += 1;
+                            self.discarded_events += 1;
                         }
                     }
-                    told(observation);
+                    observe(observation);
                 }
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
@@ -164,8 +165,8 @@ impl Run {
     }
 
     /// Replays the operations in `script` up to the time `until`.
-    pub(super) fn repeat(&mut self, script: &[AskedAt], until: Moment, told: &mut dyn FnMut(Observation)) {
-        let mut script = script.iter().zip(ASKED_AGAIN..).peekable();
+    pub(super) fn replay(&mut self, script: &[ScriptedOperation], until: Moment, observe: &mut dyn FnMut(Observation)) {
+        let mut script = script.iter().zip(FIRST_REPLAY_ID..).peekable();
         loop {
             let left_ms = match until {
                 Moment::Real(ms) => ms.saturating_sub(self.at_ms),
@@ -174,15 +175,15 @@ impl Run {
             if left_ms == 0 {
                 return;
             }
-            while let Some((asked, id)) = script.next_if(|(asked, _)| asked.at_ms <= self.at_ms) {
+            while let Some((entry, id)) = script.next_if(|(entry, _)| entry.at_ms <= self.at_ms) {
                 // The line was validated when the script was loaded.
-                if let Ok(operation) = grammar::parse(&asked.line) {
-                    self.ask(Request { id, operation, within: asked.within });
+                if let Ok(operation) = grammar::parse(&entry.line) {
+                    self.submit(Request { id, operation, within: entry.timeout });
                 }
             }
-            let next_ms = script.peek().map_or(u64::MAX, |(asked, _)| asked.at_ms);
+            let next_ms = script.peek().map_or(u64::MAX, |(entry, _)| entry.at_ms);
             let to_ms = (self.at_ms + left_ms.min(STEP_MS)).min(next_ms);
-            if !self.pass(to_ms, told) {
+            if !self.advance(to_ms, observe) {
                 return;
             }
         }
@@ -202,12 +203,12 @@ impl Run {
     }
 
     /// Returns a script that replays the run so far.
-    pub(super) fn script(&self, like: &RunScript) -> RunScript {
-        like.with(self.asked.clone())
+    pub(super) fn script(&self, template: &RunScript) -> RunScript {
+        template.with(self.operations.clone())
     }
 
     /// Applies an operation directly to the simulator.
-    fn meddle(&self, operation: &SimulationOperation) -> Answer {
+    fn apply_to_simulator(&self, operation: &SimulationOperation) -> Answer {
         // Run inside the runtime, so that events are stamped with its virtual time.
         self.runtime.block_on(async {
             let mut inner = self.shared.lock();
@@ -217,11 +218,11 @@ impl Run {
                 }
                 SimulationOperation::Campaign(node) => match inner.world.campaign(*node) {
                     Ok(()) => Ok(format!("the election timeout of {node} expired")),
-                    Err(why) => Err(format!("{node} {why}")),
+                    Err(reason) => Err(format!("{node} {reason}")),
                 },
                 SimulationOperation::CrashAfter { node, effects } => {
-                    let is_there = inner.hosts.contains_key(node) && inner.world.crash_after(*node, *effects);
-                    if is_there {
+                    let is_running = inner.hosts.contains_key(node) && inner.world.crash_after(*node, *effects);
+                    if is_running {
                         Ok(format!("{node} will crash after {effects} more effects"))
                     } else {
                         Err(format!("{node} is not running"))
@@ -232,15 +233,15 @@ impl Run {
                     Ok(format!("the next message on {pattern} will be held until it is released"))
                 }
                 SimulationOperation::Release(release) => {
-                    let (copies, what) = match release {
+                    let (copies, text) = match release {
                         Release::Deliver => (1, "arrives now"),
                         Release::Drop => (0, "is lost"),
                         Release::Twice => (2, "arrives now, twice"),
                     };
                     let released = inner.world.release(copies);
-                    let said = released
-                        .map(|MessageLabel { from, to, kind }| format!("the {kind} from {from} to {to} {what}"));
-                    said.ok_or_else(|| {
+                    let message = released
+                        .map(|MessageLabel { from, to, kind }| format!("the {kind} from {from} to {to} {text}"));
+                    message.ok_or_else(|| {
                         "no message is being held: hold one first, as in hold n2>n4 type=RequestVote".to_owned()
                     })
                 }
@@ -252,10 +253,10 @@ impl Run {
                     Err("this operation applies to branches, not to a single run".to_owned())
                 }
             };
-            inner.settle();
+            inner.dispatch_events();
             match done {
                 Ok(done) => Answer::Done(done),
-                Err(why) => Answer::Refused { code: RefusalCode::OutOfBounds, why },
+                Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, why: reason },
             }
         })
     }
@@ -284,15 +285,15 @@ impl Run {
     pub(super) fn is_reached(&self, breakpoint: Breakpoint) -> bool {
         let mut inner = lock(&self.shared.inner);
         let nodes: Vec<NodeId> = inner.hosts.keys().copied().collect();
-        let mut standing = nodes.iter().filter_map(|node| inner.world.progress(*node));
+        let mut progress = nodes.iter().filter_map(|node| inner.world.progress(*node));
         match breakpoint {
             Breakpoint::LeadersOver(count) => {
-                standing.filter(|standing| standing.role == Role::Leader).count() as u64 > count
+                progress.filter(|progress| progress.role == Role::Leader).count() as u64 > count
             }
-            Breakpoint::Term(term) => standing.any(|standing| standing.term.0 >= term),
-            Breakpoint::Commit(index) => standing.any(|standing| standing.commit.0 >= index),
+            Breakpoint::Term(term) => progress.any(|progress| progress.term.0 >= term),
+            Breakpoint::Commit(index) => progress.any(|progress| progress.commit.0 >= index),
             Breakpoint::Becomes { node, role } => {
-                nodes.contains(&node) && inner.world.progress(node).is_some_and(|standing| standing.role == role)
+                nodes.contains(&node) && inner.world.progress(node).is_some_and(|progress| progress.role == role)
             }
             Breakpoint::Message(_) => inner.world.was_seen(),
             Breakpoint::Violation => inner.world.violation().is_some(),
@@ -324,16 +325,16 @@ mod tests {
         Spec { seed, pace: Pace::PEOPLE, ..Spec::new(5) }
     }
 
-    fn ask(run: &mut Run, line: &str) {
+    fn submit(run: &mut Run, line: &str) {
         let operation = grammar::parse(line).expect("the operation should parse");
-        run.ask(Request::new(ASKED_AGAIN, operation));
+        run.submit(Request::new(FIRST_REPLAY_ID, operation));
     }
 
     #[test]
-    fn a_run_that_goes_back_is_what_it_was_then_and_has_the_same_future() {
+    fn replay_reproduces_past_and_future_states() {
         for seed in 1..=crate::util::sweep::sweep(1, 4) {
             let mut run = Run::start(&spec(seed), None).expect("the cluster should start");
-            let mut chance = Rng::new(seed);
+            let mut rng = Rng::new(seed);
             let lines = [
                 "load 20/s",
                 "crash leader",
@@ -346,33 +347,37 @@ mod tests {
                 "pace 1/10",
                 "submit SET a 1",
             ];
-            let mut then = Vec::new();
+            let mut samples = Vec::new();
             for line in lines {
                 for _ in 0..8 {
-                    run.pass(run.at_ms + 1 + chance.below(250), &mut |_| ());
-                    then.push((run.at_ms, run.now_us(), run.fingerprint()));
+                    run.advance(run.at_ms + 1 + rng.below(250), &mut |_| ());
+                    samples.push((run.at_ms, run.now_us(), run.fingerprint()));
                 }
-                ask(&mut run, line);
+                submit(&mut run, line);
             }
-            run.pass(run.at_ms + 500, &mut |_| ());
+            run.advance(run.at_ms + 500, &mut |_| ());
             let end = (run.at_ms, run.fingerprint());
             let mut checkpoints = Checkpoints::new(spec(seed), None);
             for _ in 0..100 {
-                checkpoints.keep_up(&run);
+                checkpoints.build_next(&run);
                 std::thread::sleep(Duration::from_millis(2));
             }
             for _ in 0..6 {
-                let (at_ms, now_us, fingerprint) = then[chance.below(then.len() as u64) as usize];
-                let mut again = Run::start(&spec(seed), None).expect("the cluster should start");
-                again.repeat(&run.asked, Moment::Real(at_ms), &mut |_| ());
-                assert_eq!((again.now_us(), again.fingerprint()), (now_us, fingerprint), "seed {seed}, {at_ms} ms");
+                let (at_ms, now_us, fingerprint) = samples[rng.below(samples.len() as u64) as usize];
+                let mut replayed = Run::start(&spec(seed), None).expect("the cluster should start");
+                replayed.replay(&run.operations, Moment::Real(at_ms), &mut |_| ());
+                assert_eq!(
+                    (replayed.now_us(), replayed.fingerprint()),
+                    (now_us, fingerprint),
+                    "seed {seed}, {at_ms} ms"
+                );
                 let by_time =
-                    checkpoints.run_at(&run.asked, Moment::Cluster(now_us)).expect("the cluster should start");
+                    checkpoints.run_at(&run.operations, Moment::Cluster(now_us)).expect("the cluster should start");
                 assert_eq!((by_time.at_ms, by_time.fingerprint()), (at_ms, fingerprint), "seed {seed}, {now_us} us");
                 // Replaying the remaining operations must lead to the same final state.
-                let rest: Vec<_> = run.asked[again.asked.len()..].to_vec();
-                again.repeat(&rest, Moment::Real(end.0), &mut |_| ());
-                assert_eq!((again.at_ms, again.fingerprint()), end, "seed {seed}, from {at_ms} ms");
+                let rest: Vec<_> = run.operations[replayed.operations.len()..].to_vec();
+                replayed.replay(&rest, Moment::Real(end.0), &mut |_| ());
+                assert_eq!((replayed.at_ms, replayed.fingerprint()), end, "seed {seed}, from {at_ms} ms");
             }
         }
     }

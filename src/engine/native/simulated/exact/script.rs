@@ -19,12 +19,12 @@ const FORMAT: u8 = 3;
 
 /// A recorded operation and the time at which it was submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct AskedAt {
+pub(super) struct ScriptedOperation {
     /// Milliseconds of real time since the run began.
     pub(super) at_ms: u64,
     pub(super) line: String,
     /// The operation's timeout.
-    pub(super) within: Option<Duration>,
+    pub(super) timeout: Option<Duration>,
 }
 
 /// The settings for generating clients and faults from a seed, as `raft-tui sim` does.
@@ -51,9 +51,9 @@ pub struct RunScript {
     /// The initial ratio of cluster time to real time.
     pace: (u32, u32),
     /// The settings for generated clients and faults, if the run has any.
-    pub(super) drawn: Option<SeedPlan>,
+    pub(super) seed_plan: Option<SeedPlan>,
     /// The user's operations, oldest first.
-    pub(super) asked: Vec<AskedAt>,
+    pub(super) operations: Vec<ScriptedOperation>,
     /// The time at which the replay stops. `None` replays all operations.
     #[serde(skip)]
     from_ms: Option<u64>,
@@ -74,15 +74,15 @@ impl RunScript {
     pub fn new(seed: u64, nodes: u64, pace: Pace) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
         let pace = (pace.cluster, pace.real);
-        let asked = Vec::new();
-        Self { format: FORMAT, program, seed, nodes, pace, drawn: None, asked, from_ms: None }
+        let operations = Vec::new();
+        Self { format: FORMAT, program, seed, nodes, pace, seed_plan: None, operations, from_ms: None }
     }
 
     /// Creates a script whose clients and faults are generated from the seed.
     #[must_use]
-    pub fn of_seed(seed: u64, drawn: SeedPlan, pace: Pace) -> Self {
-        let nodes = drawn.plan(seed).nodes;
-        Self { drawn: Some(drawn), ..Self::new(seed, nodes, pace) }
+    pub fn of_seed(seed: u64, seed_plan: SeedPlan, pace: Pace) -> Self {
+        let nodes = seed_plan.plan(seed).nodes;
+        Self { seed_plan: Some(seed_plan), ..Self::new(seed, nodes, pace) }
     }
 
     /// Truncates the script at `at`, measured in real time since the run began.
@@ -90,18 +90,18 @@ impl RunScript {
     pub fn until(mut self, at: Duration) -> Self {
         let from_ms = u64::try_from(at.as_millis()).unwrap_or(u64::MAX);
         self.from_ms = Some(from_ms);
-        self.asked.retain(|asked| asked.at_ms < from_ms);
+        self.operations.retain(|entry| entry.at_ms < from_ms);
         self
     }
 
     /// Returns a copy of the script with a different list of operations.
-    pub(super) fn with(&self, asked: Vec<AskedAt>) -> Self {
-        Self { asked, from_ms: None, ..self.clone() }
+    pub(super) fn with(&self, operations: Vec<ScriptedOperation>) -> Self {
+        Self { operations, from_ms: None, ..self.clone() }
     }
 
     /// Returns the time at which the replay ends and the user takes over.
     pub(super) fn live_from_ms(&self) -> u64 {
-        self.from_ms.unwrap_or_else(|| self.asked.last().map_or(0, |asked| asked.at_ms + 1))
+        self.from_ms.unwrap_or_else(|| self.operations.last().map_or(0, |entry| entry.at_ms + 1))
     }
 
     /// Returns the initial speed of cluster time.
@@ -127,9 +127,9 @@ impl FromStr for RunScript {
         if script.program != env!("CARGO_PKG_VERSION") {
             return Err(RunScriptError::OtherRelease(sanitize_str(&script.program)));
         }
-        let is_whole = script.format == FORMAT && script.pace.0 > 0 && script.pace.1 > 0;
-        let is_read = script.asked.iter().all(|asked| grammar::parse(&asked.line).is_ok());
-        let is_sorted = script.asked.is_sorted_by_key(|asked| asked.at_ms);
-        if is_whole && is_read && is_sorted { Ok(script) } else { Err(RunScriptError::Unreadable) }
+        let is_valid = script.format == FORMAT && script.pace.0 > 0 && script.pace.1 > 0;
+        let is_parsable = script.operations.iter().all(|entry| grammar::parse(&entry.line).is_ok());
+        let is_sorted = script.operations.is_sorted_by_key(|entry| entry.at_ms);
+        if is_valid && is_parsable && is_sorted { Ok(script) } else { Err(RunScriptError::Unreadable) }
     }
 }

@@ -19,14 +19,14 @@ use crate::server::Timing;
 use crate::server::control::audit::Audit;
 use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
-use crate::session::hub::{FaultsLast, HubSpec};
+use crate::session::hub::{FaultsLast, HubConfig};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::time::ClusterTime;
 
 /// The configuration of a node that runs in this process.
-pub(super) struct OwnNode<'a> {
+pub(super) struct LocalNodeConfig<'a> {
     pub(super) id: NodeId,
     pub(super) cluster: u128,
     /// The name of the cluster.
@@ -39,19 +39,19 @@ pub(super) struct OwnNode<'a> {
     pub(super) clock: ClusterClock,
     pub(super) commands: &'static dyn CommandSet,
     /// The link rules without any faults.
-    pub(super) clean: &'a Rules,
+    pub(super) base_rules: &'a Rules,
     /// The data directory, or `None` for in-memory storage.
-    pub(super) folder: Option<PathBuf>,
+    pub(super) data_dir: Option<PathBuf>,
 }
 
-impl OwnNode<'_> {
+impl LocalNodeConfig<'_> {
     /// Creates the node without starting it, and returns it with a direct connection to it.
-    pub(super) fn make(self, network: Arc<dyn Network>) -> (Arc<HostedNode>, Direct) {
-        let Self { id, cluster, name, session, seed, timing, clock, commands, clean, folder } = self;
+    pub(super) fn create_node(self, network: Arc<dyn Network>) -> (Arc<HostedNode>, Direct) {
+        let Self { id, cluster, name, session, seed, timing, clock, commands, base_rules, data_dir } = self;
         let (crashes, _) = mpsc::channel(1);
         let service = Arc::new(HostedNode::new(HostedNodeSpec {
             id,
-            members: clean.members().map(|id| (id, id.to_string())).collect(),
+            members: base_rules.members().map(|id| (id, id.to_string())).collect(),
             commands,
             clock,
             timing,
@@ -59,7 +59,7 @@ impl OwnNode<'_> {
             crashes,
             insecure: false,
             renewal: None,
-            data_dir: folder,
+            data_dir,
         }));
         service.set_network(network);
         let server = ServerState::new(ControlConfig {
@@ -68,7 +68,7 @@ impl OwnNode<'_> {
             cluster,
             name: name.into(),
             commands,
-            base_rules: clean.clone(),
+            base_rules: base_rules.clone(),
             keys: ChaosKeys { cluster: true, node: true },
             tokens: None,
             tls_acceptor: None,
@@ -82,7 +82,7 @@ impl OwnNode<'_> {
 }
 
 /// Converts the timestamps of link measurements from the shared cluster clock to a node's clock.
-pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
+pub(super) fn to_node_time(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
     let local_us = |at_us| clock.to_local(ClusterTime::from_micros(at_us)).as_micros();
     let one = |link: LinkMeasurements| LinkMeasurements {
         due_since_us: local_us(link.due_since_us),
@@ -94,13 +94,13 @@ pub(super) fn on_clock(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> V
 
 /// Adds the link rules of all nodes to the base rules. The sender's rules apply to a link, but
 /// either end can cut it.
-pub(super) fn merged(rules: &BTreeMap<NodeId, Rules>, clean: Rules) -> Rules {
-    let mut all = clean;
-    for (node, own) in rules {
-        for (links, rule) in own.list() {
+pub(super) fn merge_rules(rules: &BTreeMap<NodeId, Rules>, base_rules: Rules) -> Rules {
+    let mut all = base_rules;
+    for (node, node_rules) in rules {
+        for (links, rule) in node_rules.list() {
             let sends = matches!(links, Links::One { from, .. } if from == *node);
             let receives = matches!(links, Links::One { to, .. } if to == *node);
-            if sends || receives && matches!(rule, LinkRule::Cut { .. }) {
+            if sends || (receives && matches!(rule, LinkRule::Cut { .. })) {
                 all.set(links, rule);
             }
         }
@@ -109,8 +109,8 @@ pub(super) fn merged(rules: &BTreeMap<NodeId, Rules>, clean: Rules) -> Rules {
 }
 
 /// Returns the session settings for a cluster that runs in this process.
-pub(super) fn hub_spec(spec: &Spec, session: u128, commands: &'static dyn CommandSet) -> HubSpec {
-    HubSpec {
+pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn CommandSet) -> HubConfig {
+    HubConfig {
         session,
         access: Access::Chaos,
         faults_last: FaultsLast::Usual,

@@ -28,7 +28,7 @@ use crate::util::settings::describe_toml_error;
 use crate::util::text::sanitize_str;
 use crate::util::{durable, random, sync};
 
-/// The format of `cluster.toml` that this program writes, and the newest it reads.
+/// The format of `cluster.toml` that is written, and the newest one that can be read.
 const FORMAT: u32 = 1;
 
 /// The bit of the cluster ID that allows fault injection. It is always set, because local clusters
@@ -36,7 +36,7 @@ const FORMAT: u32 = 1;
 const FAULTS_ALLOWED: u128 = 1;
 
 /// The name prefix of temporary data directories.
-const TEMPORARY: &str = "raft-tui-";
+const TEMP_DIR_PREFIX: &str = "raft-tui-";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -58,16 +58,16 @@ struct ClusterFile {
 }
 
 impl ClusterFile {
-    fn has_made(&self, node: NodeId) -> bool {
+    fn is_initialized(&self, node: NodeId) -> bool {
         sync::lock(&self.toml).made.contains(&node.0)
     }
 
     /// Records that the nodes have stores. Nothing is written until all initial nodes have one, so
     /// that a new cluster needs only one write.
-    fn note_made(&self, nodes: &[NodeId]) -> io::Result<()> {
+    fn mark_initialized(&self, nodes: &[NodeId]) -> io::Result<()> {
         let mut toml = sync::lock(&self.toml);
-        let is_whole = (1..=toml.nodes).all(|first| nodes.contains(&NodeId(first)));
-        if !is_whole || nodes.iter().all(|node| toml.made.contains(&node.0)) {
+        let is_complete = (1..=toml.nodes).all(|first| nodes.contains(&NodeId(first)));
+        if !is_complete || nodes.iter().all(|node| toml.made.contains(&node.0)) {
             return Ok(());
         }
         let mut next = toml.clone();
@@ -92,8 +92,8 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    fn read(folder: &Path) -> Result<Option<Self>, ClusterError> {
-        let path = folder.join("ports.toml");
+    fn read(data_dir: &Path) -> Result<Option<Self>, ClusterError> {
+        let path = data_dir.join("ports.toml");
         match input::read_text(&path, input::SETTINGS) {
             Ok(text) => toml::from_str(&text).map(Some).map_err(|error| unreadable(&path, &text, &error)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -103,7 +103,7 @@ impl Ports {
 }
 
 #[derive(Debug)]
-pub struct Folder {
+pub struct DataDir {
     pub path: PathBuf,
     /// The random cluster ID, which is recorded in every node's store.
     pub cluster_id: u128,
@@ -120,7 +120,7 @@ pub struct Folder {
     temporary: Option<tempfile::TempDir>,
 }
 
-impl Folder {
+impl DataDir {
     /// Opens or creates the data directory of a cluster. Returns `None` for an in-memory cluster.
     pub fn open(disks: &Disks, nodes: u64) -> Result<Option<Self>, ClusterError> {
         match disks {
@@ -129,9 +129,9 @@ impl Folder {
             Disks::Temporary => {
                 // Stale temporary directories are removed in the background, ignoring errors.
                 let temporary = durable::temp_dir();
-                let made = tempfile::Builder::new().prefix(TEMPORARY).tempdir_in(&temporary);
+                let made = tempfile::Builder::new().prefix(TEMP_DIR_PREFIX).tempdir_in(&temporary);
                 let made = made.map_err(io_error("creating a temporary directory in", &temporary))?;
-                std::thread::spawn(move || sweep(&temporary));
+                std::thread::spawn(move || remove_stale_temp_dirs(&temporary));
                 Self::open_at(made.path().to_owned(), nodes, Some(made)).map(Some)
             }
         }
@@ -148,7 +148,7 @@ impl Folder {
 
     /// Returns the path for display, with a note if the directory is temporary.
     #[must_use]
-    pub fn shown(&self) -> String {
+    pub fn display_path(&self) -> String {
         let path = self.path.display();
         if self.temporary.is_some() { format!("{path} (removed on exit)") } else { path.to_string() }
     }
@@ -165,8 +165,8 @@ impl Folder {
             store: Some(known.store),
             epoch: known.incarnation.map(|incarnation| incarnation.epoch).unwrap_or_default(),
         });
-        let was_made = || self.file.has_made(node) || self.had_processes && node.0 <= self.nodes;
-        known.or_else(|| was_made().then_some(Former { store: None, epoch: Epoch::ZERO }))
+        let was_initialized = || self.file.is_initialized(node) || (self.had_processes && node.0 <= self.nodes);
+        known.or_else(|| was_initialized().then_some(Former { store: None, epoch: Epoch::ZERO }))
     }
 
     /// Corrupts a file of a stopped node, and returns a description of the damage.
@@ -191,31 +191,31 @@ impl Folder {
             let storage = FjallStorage::open(&dir, &identity, FjallOptions { former, ..FjallOptions::default() })?;
             let (store, epoch) = storage.store();
             // Only this process starts the node, so the epoch is enough to detect an older copy.
-            let met = PeerStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
-            stores.remember(identity.node, &met)?;
+            let record = PeerStore { store, control: String::new(), incarnation: Some(Incarnation { epoch, boot: 0 }) };
+            stores.remember(identity.node, &record)?;
             let made: Vec<_> = stores.list().into_iter().map(|(node, _)| node).collect();
-            let noted = file.note_made(&made);
-            noted.map_err(|source| StorageError::Io { doing: "writing", path: file.path.clone(), source })?;
+            let result = file.mark_initialized(&made);
+            result.map_err(|source| StorageError::Io { doing: "writing", path: file.path.clone(), source })?;
             Ok(storage)
         }
     }
 
     /// Saves the ports, and marks the initial nodes as initialized if they have been bootstrapped.
-    pub(super) fn keep_ports(&self, ports: &Ports) -> Result<(), ClusterError> {
+    pub(super) fn save_ports(&self, ports: &Ports) -> Result<(), ClusterError> {
         let path = self.path.join("ports.toml");
         write(&path, ports).map_err(io_error("writing", &path))?;
         if !ports.bootstrapped {
             return Ok(());
         }
         let first: Vec<_> = (1..=self.nodes).map(NodeId).collect();
-        self.file.note_made(&first).map_err(io_error("writing", &self.file.path))
+        self.file.mark_initialized(&first).map_err(io_error("writing", &self.file.path))
     }
 
     fn open_at(path: PathBuf, nodes: u64, temporary: Option<tempfile::TempDir>) -> Result<Self, ClusterError> {
         let file = path.join("cluster.toml");
         let existed = path.symlink_metadata().is_ok();
         if existed {
-            check_is_ours(&path, &file)?;
+            check_existing(&path, &file)?;
         } else {
             durable::create_dir_all(&path).map_err(io_error("creating", &path))?;
         }
@@ -256,7 +256,7 @@ fn io_error<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(io::Error) -
 }
 
 /// Checks that an existing directory is empty or contains a cluster, and is not world-writable.
-fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
+fn check_existing(path: &Path, file: &Path) -> Result<(), ClusterError> {
     let entries = fs::read_dir(path).map_err(io_error("reading", path))?;
     let foreign = entries.flatten().any(|entry| {
         let name = entry.file_name();
@@ -273,7 +273,7 @@ fn check_is_ours(path: &Path, file: &Path) -> Result<(), ClusterError> {
 
 /// Removes the temporary directories left behind by killed consoles. Only unlocked directories of
 /// the current user are removed.
-fn sweep(temporary: &Path) -> Option<()> {
+fn remove_stale_temp_dirs(temporary: &Path) -> Option<()> {
     for entry in fs::read_dir(temporary).ok()?.flatten() {
         let path = entry.path();
         let name = entry.file_name();
@@ -281,14 +281,14 @@ fn sweep(temporary: &Path) -> Option<()> {
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
         // A new directory is safe from removal, because it is locked before `cluster.toml` is
         // written.
-        if is_ours && name.to_string_lossy().starts_with(TEMPORARY) && path.join("cluster.toml").is_file() {
-            remove_if_free(&path);
+        if is_ours && name.to_string_lossy().starts_with(TEMP_DIR_PREFIX) && path.join("cluster.toml").is_file() {
+            remove_if_unlocked(&path);
         }
     }
     Some(())
 }
 
-fn remove_if_free(path: &Path) -> Option<()> {
+fn remove_if_unlocked(path: &Path) -> Option<()> {
     let inside = fs::read_dir(path).ok()?.flatten().map(|entry| entry.path().join("lock"));
     let locks = std::iter::once(path.join("lock")).chain(inside.filter(|lock| lock.exists()));
     // Check the nodes' locks too, because node processes can briefly outlive their parent.
@@ -327,8 +327,8 @@ fn read(file: &Path, text: &str) -> Result<ClusterToml, ClusterError> {
 const RESTORE: &str = "restore the file from a backup";
 
 fn unreadable(path: &Path, text: &str, error: &toml::de::Error) -> ClusterError {
-    let (line, why) = describe_toml_error(text, error, |_| None);
-    ClusterError::Unreadable { path: path.to_owned(), why: format!("line {line}: {why}; {RESTORE}") }
+    let (line, reason) = describe_toml_error(text, error, |_| None);
+    ClusterError::Unreadable { path: path.to_owned(), why: format!("line {line}: {reason}; {RESTORE}") }
 }
 
 fn write(file: &Path, toml: &impl Serialize) -> io::Result<()> {
