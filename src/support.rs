@@ -19,6 +19,8 @@ pub(crate) mod screen;
 pub(crate) mod scripted;
 #[path = "../tests/it/support/second_machine.rs"]
 pub(crate) mod second_machine;
+#[path = "../tests/it/support/session.rs"]
+pub(crate) mod session;
 #[path = "../tests/it/support/trace_checker.rs"]
 pub(crate) mod trace_checker;
 #[path = "../tests/it/support/turmoil_net.rs"]

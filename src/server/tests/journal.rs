@@ -9,7 +9,7 @@ use crate::Server;
 use crate::engine::native::{Disks, Spec};
 use crate::engine::{AttachSpec, attach};
 use crate::machine::kv::KvStore;
-use crate::model::milestones::JournalPart;
+use crate::model::journal::JournalPart;
 use crate::model::narrate::sentence;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
 use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};

@@ -84,7 +84,7 @@ impl AlarmLog {
 impl Hub {
     /// Collects the alarms raised by the nodes and by the session's own checks.
     pub(super) fn collect_alarms(&mut self, states: &[Arc<MemberState>], voters: &[NodeId], now_us: u64) -> Vec<Alarm> {
-        let mut found = self.nodes.alarms(&self.spec.engine);
+        let mut found = self.nodes.alarms(&self.config.engine);
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));

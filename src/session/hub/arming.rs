@@ -47,8 +47,8 @@ impl Hub {
         if let Can::No(message) = self.capabilities.arm {
             return Ok(Progress::Done(message.into()));
         }
-        if access > self.spec.access {
-            let has = self.spec.access;
+        if access > self.config.access {
+            let has = self.config.access;
             let message = format!("this console has only {has} access: attach with a token for {access}");
             return Err(Refused::new(RefusalCode::AccessDenied, message));
         }
@@ -158,6 +158,6 @@ impl Hub {
     pub(super) fn max_access(&self) -> Access {
         let granted = |node: &Node| node.snapshot.identity.as_ref().map(|identity| identity.access);
         let most = self.nodes.all().iter().filter_map(granted).max();
-        most.map_or(self.spec.access, |most| most.min(self.spec.access))
+        most.map_or(self.config.access, |most| most.min(self.config.access))
     }
 }

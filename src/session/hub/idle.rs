@@ -42,7 +42,7 @@ impl Hub {
     /// If the cluster is idle, returns a future for each node that resolves on new activity.
     fn wakeups_if_idle(&mut self) -> Option<Vec<BoxFuture<'static, ()>>> {
         let is_busy = self.pending.prevents_idle() || self.continuations.has_in_flight();
-        if is_busy || !self.spec.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
+        if is_busy || !self.config.follow_events || self.clock.now() < self.busy_at + IDLE_AFTER {
             return None;
         }
         let changed: Vec<_> = self.nodes.all().iter().map(|node| node.handle.changed()).collect::<Option<_>>()?;

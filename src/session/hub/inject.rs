@@ -64,7 +64,7 @@ impl Hub {
                 states.extend(state.map(|state| (node, state)));
             }
         }
-        self.faults.forget_healed(self.spec.session, &states, now);
+        self.faults.forget_healed(self.config.session, &states, now);
         for (node, fault) in self.faults.take_due(&live, now) {
             let number = fault.number;
             let Some(epoch) = live.get(&node).copied() else { continue };
@@ -265,7 +265,7 @@ impl Hub {
         };
         let default_ttl = if breaks_quorum { QUORUM_FAULT_TTL } else { FAULT_TTL };
         // In a cluster that the console started, a fault lasts until it is healed.
-        let (ttl, duration_suffix) = match self.spec.faults_last {
+        let (ttl, duration_suffix) = match self.config.faults_last {
             _ if self.capabilities.is_own => (None, String::new()),
             FaultsLast::For(ttl) => (Some(ttl), format!(", for {} s", ttl.as_secs())),
             FaultsLast::Usual => (Some(default_ttl), format!(", for {} s", default_ttl.as_secs())),

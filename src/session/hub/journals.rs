@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::NodeReply;
-use crate::model::milestones::{JournalEntry, JournalPart, is_milestone};
+use crate::model::journal::{JournalEntry, JournalPart, is_milestone};
 use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
@@ -48,7 +48,7 @@ impl Journals {
 impl Hub {
     /// Requests the journals of newly connected nodes, and retries failed requests.
     pub(super) fn request_journals(&mut self) {
-        if !self.spec.reads_journals {
+        if !self.config.reads_journals {
             return;
         }
         let now = self.clock.now();
@@ -73,13 +73,13 @@ impl Hub {
 
     /// Returns whether status requests should wait for an outstanding journal request.
     pub(super) fn awaits_journals(&self) -> bool {
-        !self.spec.follow_events && self.journals.in_flight > 0
+        !self.config.follow_events && self.journals.in_flight > 0
     }
 
     /// Records an event from the start of the session, so that it is not repeated from a journal.
     pub(super) fn record_early_event(&mut self, event: &Arc<ClusterEvent>) {
         let is_early = self.real_us() < STARTUP_WINDOW_US;
-        if is_early && self.spec.follow_events && is_milestone(&event.what) {
+        if is_early && self.config.follow_events && is_milestone(&event.what) {
             self.journals.early_events.push(Arc::clone(event));
         } else if !is_early {
             self.journals.early_events = Vec::new();
@@ -90,7 +90,8 @@ impl Hub {
     /// connected, such as the node's startup and the first election.
     fn missed_events(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
         // A cluster that does not run in real time is local, so none of its events were missed.
-        if !self.spec.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL {
+        if !self.config.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL
+        {
             return Vec::new();
         }
         let (now_us, _) = self.clock.cluster_now();

@@ -118,7 +118,7 @@ pub(crate) struct HubConfig {
 
 /// The state of the task that coordinates a session.
 pub(crate) struct Hub {
-    spec: HubConfig,
+    config: HubConfig,
     launcher: Box<dyn Launcher>,
     capabilities: Capabilities,
     clock: Arc<dyn SessionClock>,
@@ -143,14 +143,14 @@ pub(crate) struct Hub {
 
 impl Hub {
     /// Connects to the launcher's nodes. Must be called within a tokio runtime.
-    pub(crate) fn new(spec: HubConfig, launcher: Box<dyn Launcher>) -> Self {
+    pub(crate) fn new(config: HubConfig, launcher: Box<dyn Launcher>) -> Self {
         let clock = launcher.clock();
         let started = clock.now();
         let journals = Journals::new(&*clock);
         let addresses = launcher.addresses();
         let every_ms = VIEW_INTERVAL.as_millis() as u32;
         let detail =
-            if spec.follow_events { FollowDetail::Events { every_ms } } else { FollowDetail::States { every_ms } };
+            if config.follow_events { FollowDetail::Events { every_ms } } else { FollowDetail::States { every_ms } };
         let publisher = Publisher::new(started);
         let safety = SafetyMonitor::default();
         let nodes = Nodes::new(launcher.dial(), detail, &addresses, started);
@@ -158,11 +158,11 @@ impl Hub {
             capabilities: nodes.all().iter().fold(launcher.capabilities(), |all, node| node.handle.restrict(all)),
             clients: Clients::new(
                 Arc::clone(&clock),
-                spec.client_timeout_ticks,
+                config.client_timeout_ticks,
                 publisher.subscribe(),
                 Arc::clone(safety.checker()),
             ),
-            spec,
+            config,
             launcher,
             clock,
             nodes,
@@ -191,14 +191,14 @@ impl Hub {
         let capabilities = self.capabilities;
         let commands = self.commands();
         if machine::is_foreign(commands) {
-            self.clients.translate();
+            self.clients.enable_translation();
         }
         // Values can be checked only if no other client can reach the cluster.
         let has_all_clients = self.launcher.info().hosting == Hosting::InProcess;
         if has_all_clients && commands.name() == machine::default_commands().name() {
             lock(self.safety.checker()).enable_value_checks();
         }
-        let backups = Backups::new(self.clients.clone(), self.spec.mask_values == Some(true));
+        let backups = Backups::new(self.clients.clone(), self.config.mask_values == Some(true));
         let view = self.publisher.subscribe();
         let clients = SessionClients(Some(self.clients.clone()));
         let session = Session { operations, observations, view, capabilities, commands, clients, backups };
@@ -248,7 +248,7 @@ impl Hub {
     async fn shutdown(&mut self, id: OperationId) {
         self.ended = true;
         self.stop_load();
-        if self.spec.outlives_session {
+        if self.config.outlives_session {
             if let Some(clock) = self.launcher.clock_control() {
                 clock.set_stopped(false);
             }
@@ -308,6 +308,6 @@ impl Hub {
     fn commands(&self) -> &'static dyn CommandSet {
         let identity = || self.nodes.all().iter().find_map(|node| node.snapshot.identity.as_ref());
         let by_name = || Some(machine::by_name(identity()?.machine.as_ref()?));
-        self.spec.commands.or_else(by_name).unwrap_or_else(machine::default_commands)
+        self.config.commands.or_else(by_name).unwrap_or_else(machine::default_commands)
     }
 }

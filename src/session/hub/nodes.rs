@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{endpoints, other_clusters};
 use crate::model::exchange::{ConnectionState, FollowDetail, Member, NodeEvent, Precondition};
 use crate::model::{
-    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, EngineInfo, MemberLabel, NodeView, Reach, RunState, observation,
+    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, EngineInfo, MemberLabel, NodeView, Reach, RunState, cluster_view,
 };
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
@@ -125,7 +125,7 @@ impl Nodes {
     }
 
     pub(super) fn open(&mut self, address: &str) {
-        if self.open.iter().any(|node| node.address == address) || self.open.len() >= observation::MEMBERS_MAX {
+        if self.open.iter().any(|node| node.address == address) || self.open.len() >= cluster_view::MEMBERS_MAX {
             return;
         }
         let handle = (self.dial)(address);
@@ -243,7 +243,7 @@ impl Nodes {
                 if let Some(address) = &member.control_address {
                     wanted.insert((member.id, address.clone()));
                 }
-                if self.members.len() < observation::MEMBERS_MAX || self.members.contains_key(&member.id) {
+                if self.members.len() < cluster_view::MEMBERS_MAX || self.members.contains_key(&member.id) {
                     let known = self.members.entry(member.id).or_insert_with(|| member.clone());
                     let is_authoritative = if node.polled().is_some() {
                         node.is_live() && node.configuration().is_some()

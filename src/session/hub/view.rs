@@ -100,7 +100,7 @@ impl Hub {
         let found = self.nodes.all().iter().map(|node| node.address.as_str());
         let mut addresses = self.nodes.listed().iter().map(String::as_str).chain(found);
         self.capabilities.clients.is_yes()
-            && self.spec.mask_values.unwrap_or_else(|| addresses.any(|address| !is_loopback(address)))
+            && self.config.mask_values.unwrap_or_else(|| addresses.any(|address| !is_loopback(address)))
     }
 
     fn build_view(&mut self) -> ClusterView {
@@ -113,7 +113,7 @@ impl Hub {
         }
         let states = self.nodes.states();
         let (now_us, stopped) = self.clock.cluster_now();
-        let (mut faults, messages) = self.reported_faults.merge(self.spec.session, &states, now_us);
+        let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now_us);
         if self.capabilities.is_own {
             // In a cluster that the console started, all faults belong to this session and never
             // expire.
@@ -139,7 +139,7 @@ impl Hub {
             branch: String::new(),
             version: self.publisher.version,
             name,
-            engine: Arc::clone(&self.spec.engine),
+            engine: Arc::clone(&self.config.engine),
             now_us,
             real_us: self.real_us(),
             unix_us: self.clock.unix_us(),

@@ -152,3 +152,33 @@ async fn enabled_mutant_violates_a_safety_rule() {
         number += 1;
     }
 }
+
+/// The environment variable that sets the number of runs per mutant.
+#[cfg(feature = "mutants")]
+const RUNS_VARIABLE: &str = "RAFT_TUI_BOARD_RUNS";
+
+#[cfg(feature = "mutants")]
+#[test]
+#[ignore = "slow"]
+fn safety_panel_detects_mutants_within_a_minute() {
+    let runs = std::env::var(RUNS_VARIABLE).map_or(1, |runs| runs.parse().expect("the number should parse"));
+    for (name, _) in BUGS {
+        for run in 1..=runs {
+            let mut child =
+                std::process::Command::new(std::env::current_exe().expect("the test binary should have a path"));
+            child.args(["--exact", "session::tests::safety::enabled_mutant_violates_a_safety_rule", "--ignored"]);
+            let output = child
+                .arg("--nocapture")
+                .env(crate::support::mutants::VARIANT, name)
+                .output()
+                .expect("the command should run");
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            assert!(stdout.contains("running 1 test"), "there is no such test:\n{stdout}");
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{name}, run {run} of {runs}:\n{stdout}\n{stderr}");
+            for line in stdout.lines().filter(|line| line.starts_with(name)) {
+                println!("{line}");
+            }
+        }
+    }
+}

@@ -51,7 +51,6 @@ pub mod syncs;
 pub mod terminal;
 pub mod three_nodes;
 pub mod trace_checker;
-pub mod turmoil_net;
 pub mod unplugged;
 pub mod views;
 pub mod wait;

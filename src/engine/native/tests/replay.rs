@@ -278,3 +278,22 @@ async fn breakpoint_stops_at_violation_of_enabled_mutant() {
     assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
     assert!(reported.is_some_and(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
 }
+
+#[cfg(feature = "mutants")]
+#[test]
+#[ignore = "slow"]
+fn failing_seed_of_each_mutant_replays_in_dashboard() {
+    for name in ["vote_for_stale_log", "ack_before_sync", "commit_beyond_verified", "read_without_quorum"] {
+        let mut child =
+            std::process::Command::new(std::env::current_exe().expect("the test binary should have a path"));
+        let test = "engine::native::tests::replay::breakpoint_stops_at_violation_of_enabled_mutant";
+        child.args(["--exact", test, "--ignored", "--nocapture"]).env(crate::support::mutants::VARIANT, name);
+        let output = child.output().expect("the command should run");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(stdout.contains("running 1 test"), "there is no such test:\n{stdout}");
+        assert!(output.status.success(), "{name}:\n{stdout}\n{}", String::from_utf8_lossy(&output.stderr));
+        for line in stdout.lines().filter(|line| line.starts_with("seed ")) {
+            println!("{name}: {line}");
+        }
+    }
+}
