@@ -1,8 +1,6 @@
-//! `raft-tui attach`: the dashboard over a running cluster.
+//! `raft-tui attach` opens the dashboard on a running cluster.
 //!
-//! Kept true: no connection is made before all settings have been read.
-//! Not here: which cluster is meant (`target.rs`), how members are followed (`session/hub/`), who may what
-//! (`model/policy.rs`).
+//! All settings are read and validated before the first connection is made.
 
 use std::time::Duration;
 
@@ -18,7 +16,6 @@ use crate::session::{FaultsLast, Guard, Session};
 use crate::tui::attachment::Attachment;
 use crate::tui::{ExitReason, TuiOptions};
 
-/// The cluster to attach to.
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct AttachArguments {
@@ -28,7 +25,6 @@ pub struct AttachArguments {
     #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     pub addresses: Vec<String>,
 
-    /// How to connect.
     #[command(flatten)]
     pub connect: ConnectArgs,
 
@@ -40,11 +36,9 @@ pub struct AttachArguments {
     #[arg(long)]
     pub production: bool,
 
-    /// Whether values of commands are hidden.
     #[command(flatten)]
     pub masking: Masking,
 
-    /// How the session is shown.
     #[command(flatten)]
     pub show: ShowArguments,
 }
@@ -59,7 +53,7 @@ fn fault_ttl(text: &str) -> Result<Duration, String> {
 }
 
 impl AttachArguments {
-    /// The cluster, and the access to it.
+    /// Returns the connection settings for a cluster. Fails for `lab:N`, which is not running.
     fn spec(&self, found: &ClusterTarget) -> anyhow::Result<AttachSpec> {
         if let Some(nodes) = found.lab() {
             return Err(TargetError::Lab(nodes).into());
@@ -72,7 +66,7 @@ impl AttachArguments {
     }
 }
 
-/// Attaches, and serves the dashboard until it ends. The cluster keeps running.
+/// Attaches to the cluster and runs the dashboard until the user quits.
 pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let found = arguments.connect.find(&arguments.addresses, &Environment::here())?;
     let spec = arguments.spec(&found)?;
@@ -96,7 +90,7 @@ pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
 }
 
 impl AttachArguments {
-    /// Attaches to another context or group. The command line's limit on access stays.
+    /// Attaches to another context or group. The `--access` limit still applies.
     async fn open(
         &self,
         found: anyhow::Result<ClusterTarget>,
@@ -107,7 +101,8 @@ impl AttachArguments {
         Ok((found, spec.clone(), attach(spec).await?))
     }
 
-    /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster is shown again.
+    /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster
+    /// is shown again.
     async fn serve(
         &self,
         mut found: ClusterTarget,

@@ -1,10 +1,10 @@
-//! `raft-tui certs`: a CA for development, and a certificate for each node.
+//! `raft-tui certs` creates a development CA and a certificate for each node.
 //!
-//! Renewal keeps all keys and subjects, also those of the CA. So old and new certificates accept each
-//! other, and can be replaced in any order.
+//! Renewal keeps all keys and subjects, including those of the CA. Old and new certificates
+//! therefore accept each other, and can be replaced in any order.
 //!
-//! Kept true: no key is overwritten, and a certificate only by its own renewal; only their owner can read keys.
-//! Not here: which certificates are trusted (`transport/tls.rs`).
+//! Keys are readable only by their owner, and are never overwritten. A certificate is overwritten
+//! only by its renewal.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write};
@@ -25,15 +25,14 @@ use crate::transport::tls::{self, DOMAIN};
 use crate::util::durable::{self, PRIVATE};
 use crate::util::input;
 
-/// How long certificates are valid, counted from the end of this year.
+/// Certificates expire this many years after the start of the current year.
 const YEARS: i32 = 3;
 
-/// Mode of a certificate file: everyone may read it.
+/// The mode of certificate files, which are world-readable.
 const PUBLIC: u32 = 0o644;
 
 const THERE_ALREADY: &str = "the file already exists; remove it, use --renew, or choose another --out";
 
-/// The certificates to make.
 #[derive(Clone, Debug, Args)]
 pub struct CertsArguments {
     /// Output directory; created if missing
@@ -57,7 +56,7 @@ fn is_node(name: &str) -> bool {
     name.parse::<NodeId>().is_ok_and(|node| node.to_string() == name)
 }
 
-/// Makes the files and prints what each is for.
+/// Creates or renews the certificates, and prints the purpose of each file.
 pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     if arguments.renew {
         return renew(&arguments.out, out);
@@ -99,7 +98,7 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
 }
 
 fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
-    // Checked before anything is made: half a set beside half of another is useless.
+    // Check all files before creating any, so that two sets of certificates are never mixed.
     for name in names {
         for file in [pem(folder, name), key(folder, name)] {
             if file.symlink_metadata().is_ok() {
@@ -118,7 +117,8 @@ fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
         .with_context(|| format!("{} does not contain a key created by `raft-tui certs`", file.display()))
 }
 
-/// The CA of a directory, with a renewed certificate. It must be one that this command made.
+/// Loads the CA in a directory, and returns a renewed CA certificate and the issuer. Fails if the
+/// CA was not created by `raft-tui certs`.
 fn existing_authority(folder: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
     let (ca, issuer) = authority(read_key(folder, "ca")?)?;
     let file = pem(folder, "ca");
@@ -152,7 +152,7 @@ fn issue(folder: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> anyhow::Res
     create(&pem(folder, name), PUBLIC, &certificate)
 }
 
-/// Renews what is in the folder. Everything is made before anything is replaced.
+/// Renews all certificates in a directory. No file is replaced until all are signed.
 fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let (ca, issuer) = existing_authority(folder)?;
     let mut renewed = Vec::new();
@@ -160,7 +160,8 @@ fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
         let certificate = signed(&name, &read_key(folder, &name)?, &issuer)?;
         renewed.push((name, certificate));
     }
-    // The CA comes last: if this is interrupted, the old one still fits all certificates.
+    // Replace the CA certificate last. After an interruption, the old CA certificate still
+    // validates all node certificates.
     renewed.push(("ca".to_owned(), ca));
     for (name, certificate) in &renewed {
         let file = pem(folder, name);
@@ -174,7 +175,7 @@ fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     Ok(Exit::Fine)
 }
 
-/// The nodes whose certificates are in a folder.
+/// Returns the names of the nodes that have a certificate in the directory.
 fn names(folder: &Path) -> anyhow::Result<Vec<String>> {
     let reading = || format!("reading {}", folder.display());
     let mut names = Vec::new();
@@ -200,28 +201,28 @@ fn parameters(name: &str, dns: Vec<String>) -> anyhow::Result<CertificateParams>
     params.distinguished_name.push(DnType::OrganizationName, "raft-tui development");
     params.distinguished_name.push(DnType::CommonName, name);
     params.not_after = date_time_ymd(last_year(), 1, 1);
-    // Every certificate of a CA needs its own serial number, also a renewed one.
+    // Every certificate needs a unique serial number, even a renewed certificate.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     params.serial_number = Some(SerialNumber::from_slice(&now.as_nanos().to_be_bytes()));
     Ok(params)
 }
 
-/// Certificates are valid until this year begins.
+/// Returns the year on whose first day new certificates expire.
 fn last_year() -> i32 {
     time::UtcDateTime::now().year() + YEARS
 }
 
-/// A CA: its certificate, and the key that signs.
+/// Creates a self-signed CA, and returns its PEM certificate and its issuer.
 fn authority(key: KeyPair) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
     let mut params = parameters("raft-tui development CA", Vec::new())?;
-    // It signs nodes, not other CAs.
+    // The CA may not sign intermediate CAs.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
     let certificate = params.self_signed(&key)?.pem();
     Ok((certificate, Issuer::new(params, key)))
 }
 
-/// The certificate of a node.
+/// Signs a node certificate, and returns it as PEM.
 fn signed(name: &str, own: &KeyPair, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<String> {
     let mut params = parameters(name, vec![format!("{name}.{DOMAIN}"), tls::SERVER_NAME.to_owned()])?;
     params.use_authority_key_identifier_extension = true;

@@ -13,7 +13,7 @@ use super::preferences::{self, Preferences};
 use super::target::{ClusterTarget, TokenChoice, check_cluster, listed};
 use super::{Exit, node};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui config show > config.toml
   raft-tui config check config.toml
@@ -39,7 +39,7 @@ enum ConfigAction {
     },
 }
 
-/// Reads the tokens and certificates of every context. It connects to nothing.
+/// Checks that the tokens and certificates of every context can be read, without connecting.
 fn check_contexts(path: &Path) -> anyhow::Result<()> {
     let settings = Settings::load(path)?;
     for name in settings.current.iter().chain(settings.contexts.keys()) {
@@ -60,7 +60,8 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks a file as the kind that its keys suggest, and returns a remark about it.
+/// Guesses the kind of a settings file from its keys, and validates the file. Returns a suffix for
+/// the success message.
 fn check(path: &Path) -> anyhow::Result<&'static str> {
     let text = text_of(path)?;
     let has = |keys: &[&str]| {
@@ -86,7 +87,8 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
             if let Some(problem) = Preferences::here()?.problems.into_iter().next() {
                 return Err(problem.into());
             }
-            // The dashboard starts without them, and a token may be available only at times.
+            // Invalid contexts only cause a warning. The dashboard does not need them, and a token
+            // file may be missing only temporarily.
             let is_valid = |path: &PathBuf| {
                 check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
             };

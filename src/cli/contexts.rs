@@ -1,4 +1,4 @@
-//! The file of contexts: clusters by name.
+//! The contexts file, which stores the connection settings of clusters by name.
 //!
 //! ```toml
 //! current = "prod"
@@ -11,11 +11,8 @@
 //! name = "ann"
 //! ```
 //!
-//! Its path is `$RAFT_TUI_CONFIG`, or `raft-tui/contexts.toml` in `$XDG_CONFIG_HOME` or `~/.config`.
-//!
-//! Invariants: a new file is readable only by its owner; an unknown key is an error that names file
-//! and line.
-//! Not here: the subcommand (`headless/context.rs`), tokens themselves.
+//! The path is `$RAFT_TUI_CONFIG`, or `raft-tui/contexts.toml` in `$XDG_CONFIG_HOME` or
+//! `~/.config`. A new file is readable only by its owner. Unknown keys are rejected.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -31,11 +28,11 @@ use crate::util::settings::{describe_toml_error, resolve_path};
 use crate::util::text::sanitize_str;
 use clap::ValueEnum;
 
-/// How to connect to a cluster.
+/// The connection settings of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterContext {
-    /// Control addresses of its nodes.
+    /// The addresses of the cluster's nodes.
     pub endpoints: Vec<String>,
     /// The file with the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,7 +40,7 @@ pub struct ClusterContext {
     /// Certificate of the cluster's CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_ca: Option<PathBuf>,
-    /// The client certificate. This and the settings up to `no_discover` are for other engines.
+    /// The client certificate. The fields from here to `no_discover` apply only to other engines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_cert: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,7 +69,8 @@ pub struct ClusterContext {
     /// The name that others see for this console.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The dashboard warns that it is in production, and drills ask for its name.
+    /// Whether this is a production cluster. The dashboard then shows a warning, and drills require
+    /// the cluster name as confirmation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub production: bool,
     /// The members that hooks may act on.
@@ -83,13 +81,13 @@ pub struct ClusterContext {
 }
 
 impl ClusterContext {
-    /// The settings that name files.
+    /// Returns the settings that are file paths.
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let Self { token_file, tls_ca, tls_cert, tls_key, password_file, .. } = self;
         [token_file, tls_ca, tls_cert, tls_key, password_file].into_iter().flatten()
     }
 
-    /// A copy whose paths, as written in `file`, are usable from any directory.
+    /// Returns a copy with relative paths resolved against the contexts file `file`.
     pub(super) fn resolved(&self, file: &Path) -> Self {
         let resolve = |written: &Path| {
             let resolved = resolve_path(file, written);
@@ -108,48 +106,47 @@ impl ClusterContext {
     }
 }
 
-/// The content of the file.
+/// The contents of the contexts file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<String>,
-    /// All contexts by name.
     #[serde(default)]
     pub contexts: BTreeMap<String, ClusterContext>,
 }
 
-/// What is wrong with an address, a context, or the file.
+/// An error in the endpoints, the connection flags or the contexts file.
 #[derive(Debug, thiserror::Error)]
 pub enum TargetError {
-    /// No cluster was named.
     #[error(
         "no cluster given: use --endpoints HOST:PORT (`raft-tui attach HOST:PORT`), RAFT_TUI_ENDPOINTS, or \
          `raft-tui context set NAME --endpoints HOST:PORT`"
     )]
     NoEndpoints,
-    /// `lab:N` where only a running cluster will do.
+    /// `lab:N` was given to a command that needs a running cluster.
     #[error("lab:{0} is a new cluster in this process, so there is nothing to attach to: use `raft-tui --nodes {0}`")]
     Lab(u64),
     #[error("`{}` is not a control address: write HOST:PORT, as in 127.0.0.1:7101", sanitize_str(.0))]
     Endpoint(String),
-    /// A URL whose scheme names no engine.
+    /// The scheme of an endpoint does not belong to any engine.
     #[error(
         "unknown scheme `{}://`: use etcd://HOST:PORT or etcd+tls://HOST:PORT (likewise nats, vault, nomad and consul), \
          or HOST:PORT for raft-tui nodes",
         sanitize_str(.0.split("://").next().unwrap_or_default())
     )]
     Scheme(String),
-    /// An invalid address of another engine. It is not quoted, because it may contain a password.
+    /// An endpoint of another engine is invalid. The message omits the endpoint, which may contain
+    /// a password.
     #[error("invalid endpoint: write {0}, without a user or a path")]
     Address(String),
-    /// Settings that do not fit together.
+    /// A setting is invalid, or conflicts with another setting.
     #[error("{0}")]
     Setting(String),
-    /// The password file cannot be used.
+    /// A password or token is unreadable or invalid.
     #[error("{0}")]
     Password(String),
-    /// A cluster in this process that cannot be made.
+    /// A `lab:N` endpoint has an invalid size, or is combined with other endpoints.
     #[error("`{}` is not a valid lab cluster: use lab:1 to lab:25, without other addresses", sanitize_str(.0))]
     NoLab(String),
     #[error("there is no context `{}` in {file}: {}", sanitize_str(.name), known(.names))]
@@ -159,10 +156,10 @@ pub enum TargetError {
         /// The contexts that exist.
         names: Vec<String>,
     },
-    /// A name that shells would not take literally.
+    /// A context name is empty, is too long, or would need quoting in a shell.
     #[error("`{}` is not a valid context name: use 1 to 64 letters, digits, `.`, `_` or `-`", sanitize_str(.0))]
     Name(String),
-    /// The file cannot be understood.
+    /// The contexts file cannot be parsed.
     #[error("{file}, line {line}: {why}")]
     File {
         file: String,
@@ -170,12 +167,12 @@ pub enum TargetError {
         line: usize,
         why: String,
     },
-    /// The path of the file is unknown.
+    /// The environment gives no location for the contexts file.
     #[error("cannot locate the contexts file: set RAFT_TUI_CONFIG to a file, or HOME to your home directory")]
     NoPlace,
 }
 
-/// A line of the file as it should be.
+/// Returns a valid example line for a setting, for use in error messages.
 #[expect(clippy::unnecessary_wraps, reason = "the other file has settings without an example")]
 fn example(name: &str) -> Option<String> {
     let line = match name {
@@ -206,14 +203,14 @@ fn known(names: &[String]) -> String {
 }
 
 impl Settings {
-    /// Where the file is, whether or not it exists.
+    /// Returns the path of the contexts file, which may not exist.
     pub fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let file = || Some(crate::util::settings::config_dir(|name| env::var(name).ok())?.join("contexts.toml"));
         set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoPlace)
     }
 
-    /// Reads the file; a missing one is empty.
+    /// Reads the contexts file. A missing file is treated as empty.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
         let text = match input::read_text(path, input::SETTINGS) {
             Ok(text) => text,
@@ -226,13 +223,13 @@ impl Settings {
         })?)
     }
 
-    /// Writes what has changed into the file.
+    /// Saves the changed settings, and preserves the rest of the file.
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
         let (old, new) = (toml::to_string(&Self::load(path)?)?, toml::to_string(self)?);
         super::toml_file::update(path, &old, &new).with_context(|| format!("writing {}", path.display()))
     }
 
-    /// The context of this name.
+    /// Looks up a context by name. `path` is only used in the error.
     pub fn get(&self, name: &str, path: &Path) -> Result<&ClusterContext, TargetError> {
         self.contexts.get(name).ok_or_else(|| TargetError::NoContext {
             name: name.to_owned(),

@@ -1,8 +1,7 @@
-//! `raft-tui core`: one JSON command a line on standard input, one JSON answer a line on standard output.
+//! `raft-tui core` reads JSON commands from standard input and prints one JSON response for each.
 //!
-//! Kept true: each answer is written before the next command is read; an error does not end the stream, and
-//! the exit code shows it.
-//! Not here: what a command does (`cores/json/`).
+//! Each response is written before the next command is read. A failed command sets the exit code,
+//! but later commands still run.
 
 use std::io::{self, BufRead, Write};
 
@@ -12,7 +11,7 @@ use super::Exit;
 use crate::cores::json::Interpreter;
 use crate::util::input::{self, COMMAND_LINE};
 
-/// Answers commands until the input ends, or nobody reads the answers any more.
+/// Runs commands until the input ends or the output is closed.
 pub fn run(mut input: impl BufRead, mut output: impl Write) -> anyhow::Result<Exit> {
     let mut interpreter = Interpreter::default();
     let mut exit = Exit::Fine;

@@ -1,7 +1,6 @@
-//! `raft-tui drill elections`: how long a cluster is without a leader when its leader crashes, as figures for statistics.
+//! `raft-tui drill elections` measures how long a simulated cluster has no leader after a crash.
 //!
-//! Kept true: equal arguments give equal output, on any number of processors.
-//! Not here: a trial (`sim/elections.rs`).
+//! The output depends only on the arguments, and not on the number of processors.
 
 use std::io::Write;
 use std::sync::Mutex;
@@ -17,15 +16,14 @@ use crate::sim::{ElectionSettings, ElectionTrial};
 use crate::util::sync::lock;
 use crate::util::units::{counted, latency};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui drill elections --timeout 300ms-600ms --trials 100
   raft-tui drill elections --tick 1ms --timeout 150ms-155ms --prevote off";
 
-/// The version of the documents.
+/// The version of the JSON output format.
 const VERSION: u32 = 2;
 
-/// The setting of the trials.
 #[derive(Clone, Debug, Args)]
 pub struct ElectionsArguments {
     /// Number of trials
@@ -65,7 +63,6 @@ pub struct ElectionsArguments {
     pub output: OutputArguments,
 }
 
-/// On or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Switch {
     /// As in normal operation.
@@ -74,14 +71,14 @@ pub enum Switch {
     Off,
 }
 
-/// Two times with `-` in between, in microseconds.
+/// Parses a range of durations such as `150ms-300ms` into microseconds.
 fn range(text: &str) -> Result<(u64, u64), String> {
     let (low, high) = text.split_once('-').unwrap_or((text, text));
     let time = |text: &str| values::duration(text.trim()).map_err(|error| error.to_string());
     Ok((time(low)?, time(high)?))
 }
 
-/// A trial, as it is written.
+/// The JSON output for one trial.
 #[derive(Debug, Serialize)]
 struct Row {
     version: u32,
@@ -91,7 +88,7 @@ struct Row {
     split_votes: u64,
 }
 
-/// All trials together. Percentiles are those of the trials that had a new leader.
+/// Statistics over all trials. The durations cover only trials that elected a leader.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct Summary {
     trials: u64,
@@ -142,7 +139,7 @@ struct Document<'a> {
     trials: &'a [Row],
 }
 
-/// All trials in their order, on all processors.
+/// Runs the trials in parallel, and returns the results in trial order.
 fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
     let next = AtomicU64::new(0);
     let done = Mutex::new(Vec::new());
@@ -167,7 +164,7 @@ fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
     done.into_iter().map(|(_, trial)| trial).collect()
 }
 
-/// Runs the trials and writes what came of them.
+/// Runs the trials and prints the results.
 pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let ElectionsArguments { trials, nodes, failed, latency: latency_us, timeout, tick, prevote, seed, output } =
         arguments;

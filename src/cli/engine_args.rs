@@ -1,4 +1,5 @@
-//! The settings for clusters of other engines: flags, presets, and the environment variables of the engines' own clients.
+//! The settings for clusters of other engines: flags, presets, and the environment variables of the
+//! engines' own clients.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,11 +15,11 @@ use crate::transport::address::{self, Purpose};
 use crate::util::secrets::{self, SecretFileError};
 use crate::util::units::exact_duration;
 
-/// Where systems keep the public CAs.
+/// The usual locations of the system's CA bundle.
 const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// How to reach a cluster of another engine.
+/// The connection flags that apply only to other engines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 pub struct EngineArgs {
     /// etcd: use the address and the certificates of a Kubernetes control plane node
@@ -81,7 +82,8 @@ impl EtcdPreset {
     /// Both listen for clients on the loopback address.
     pub(super) const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
 
-    /// Both serve metrics there, on the loopback address, even while the member waits for a majority.
+    /// Both serve metrics there, on the loopback address, even while the member waits for a
+    /// majority.
     const METRICS_PORT: u16 = 2381;
 
     /// The preset that produced these settings, which may have been stored in a context since.
@@ -121,7 +123,7 @@ impl EtcdPreset {
 }
 
 impl EngineArgs {
-    /// Writes these settings over those of a context. Flags come first, then the preset.
+    /// Overrides a context's settings with these arguments. Flags take precedence over the preset.
     pub(super) fn apply(&self, tls_ca: Option<&PathBuf>, to: &mut ClusterContext) {
         fn set<T: Clone>(setting: &mut Option<T>, value: Option<&T>) {
             *setting = value.cloned().or_else(|| setting.take());
@@ -145,7 +147,7 @@ impl EngineArgs {
     }
 }
 
-/// The settings of a context that only other engines take, as flags with their values.
+/// Returns a context's engine-specific settings as command-line flags and their values.
 pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<String>)> {
     let path = |path: &Option<PathBuf>| Some(std::path::absolute(path.as_ref()?).ok()?.display().to_string());
     let valued = [
@@ -185,8 +187,8 @@ pub(super) fn check_flags(cluster: &ClusterContext, engine: Option<EngineKind>) 
     Ok(())
 }
 
-/// Splits a list of endpoints into its scheme and addresses; `None` for raft-tui's own nodes. The first scheme holds for the
-/// whole list, and a missing port is the engine's default.
+/// Parses endpoints into a scheme and addresses, or returns `None` for raft-tui nodes. The first
+/// scheme applies to the whole list, and a missing port is the engine's default.
 pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
     let scheme_of = |endpoint: &String| {
         let (scheme, _) = endpoint.split_once("://")?;
@@ -214,7 +216,8 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// The endpoints that an engine's own client would use, for `--endpoints etcd://` without an address.
+/// Expands an endpoint that is only a scheme, using the address variable of the engine's client.
+/// Returns `None` for any other endpoints.
 pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec<String>, TargetError>> {
     let [only] = endpoints else { return None };
     let Scheme { engine, tls } = Scheme::parse(only.strip_suffix("://")?)?;
@@ -240,7 +243,7 @@ pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec
     Some(Ok(super::config::list_parts(&urls).map(convert).collect()))
 }
 
-/// The first line of a file that only its owner can read.
+/// Reads the first line of a file, which must be readable only by its owner.
 fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     let unusable = |error| match error {
         SecretFileError::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
@@ -250,10 +253,9 @@ fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
 }
 
-/// The token, and the file that it came from.
+/// Returns the token for an engine, and the file that the token was read from.
 fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<(Option<String>, Option<PathBuf>), TargetError> {
     let names = engine.variables();
-    // NATS is watched without a login.
     if names.token.is_empty() || (engine == EngineKind::Nats && cluster.access.is_none()) {
         return Ok((None, None));
     }
@@ -325,7 +327,7 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
     Ok(Some(tls))
 }
 
-/// How to reach a cluster, with its files read.
+/// Builds the engine options for a cluster, and reads its certificate, token and password files.
 pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;

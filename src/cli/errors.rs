@@ -2,20 +2,20 @@
 
 use std::path::PathBuf;
 
-/// No node answered, or not in time.
+/// No node responded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NotReached(pub String);
 
 impl NotReached {
-    /// No node answered in time.
+    /// Returns the error for a timeout.
     #[must_use]
     pub fn in_time() -> Self {
         Self("no node responded in time; check that the nodes are running and the control addresses are correct".into())
     }
 }
 
-/// It is not allowed; the sentence says what would help.
+/// The operation is not allowed. The message says how to allow it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NotAllowed(pub String);
@@ -25,7 +25,7 @@ pub struct NotAllowed(pub String);
 #[error("{0}")]
 pub struct UsageError(pub String);
 
-/// What is wrong with the settings.
+/// An error in a settings file or in the flags of a node.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -35,13 +35,13 @@ pub enum ConfigError {
         #[source]
         source: std::io::Error,
     },
-    /// A line cannot be understood.
+    /// A line cannot be parsed.
     #[error("{path}:{line}: {why}")]
     Line { path: PathBuf, line: usize, why: String },
     /// A value is not valid.
     #[error("{place}`{key}`: {why}")]
     Value {
-        /// `FILE:LINE: `, or nothing for a flag.
+        /// The prefix `FILE:LINE: `, or an empty string if the value came from a flag.
         place: String,
         key: &'static str,
         why: String,
@@ -59,7 +59,7 @@ impl ConfigError {
     }
 }
 
-/// An error and its causes, each once: many errors already contain the text of their cause.
+/// Formats an error with its causes, and skips causes whose text is already in the message.
 pub(super) fn with_causes(error: &anyhow::Error) -> String {
     let mut said = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {

@@ -12,10 +12,10 @@ use crate::engine::native;
 use crate::engine::native::{RunScript, Spec};
 use crate::util::sync::lock;
 
-/// Nodes, if nobody says how many.
+/// The default number of nodes with `--screen`.
 const NODES: u64 = 5;
 
-/// Shows it until the console ends, and says how to have it again.
+/// Shows one simulated cluster in the dashboard, and then prints the command that replays the run.
 pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let spec = Spec::new(arguments.nodes.unwrap_or(NODES));
     super::sim::choose(arguments.mutants.as_ref().and_then(|names| names.first()));
@@ -43,7 +43,7 @@ pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let told = Arc::clone(&runs);
     let start = async move {
         let (session, guard, runs) = native::start_exact(spec, script)?;
-        // Set once, here.
+        // This cannot fail, because nothing else sets the cell.
         let _ = told.set(runs);
         Ok((session, guard))
     };
@@ -51,7 +51,7 @@ pub fn run(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let runs = runs.get().map(|runs| lock(runs).clone()).unwrap_or_default();
     for (place, (branch, run)) in runs.iter().enumerate() {
         let what = if place == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
-        // A closed standard error cannot be reported anywhere.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(
             io::stderr(),
             "{what}: raft-tui sim --screen --replay {}",

@@ -1,7 +1,7 @@
-//! Exit codes; those from 64 on follow sysexits.
+//! Exit codes, and their mapping from errors. Codes from 64 upward follow `sysexits.h`.
 //!
-//! Kept true: a code means the same in every subcommand but `check`, which is a monitoring plugin.
-//! Not here: messages (each error has its own).
+//! A code has the same meaning in every subcommand except `check`, which follows the conventions of
+//! monitoring plugins.
 
 use std::io;
 use std::process::ExitCode;
@@ -18,25 +18,23 @@ use crate::transport::tls::TlsError;
 use crate::tui::TuiError;
 use crate::tui::theme::ThemeError;
 
-/// The exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Success.
     Fine = 0,
     /// A command or an expectation failed.
     Failed = 1,
-    /// `check`: no majority, no leader, or writes wait, as monitoring plugins say it.
+    /// `check` found a critical problem, such as a lost majority or stalled writes.
     Critical = 2,
-    /// `check --sysexits`: the cluster works, but something is missing or behind.
+    /// `check --sysexits` found a working cluster with a warning, such as a missing node.
     Degraded = 3,
-    /// `check --sysexits`: no majority, no leader, or writes wait.
+    /// `check --sysexits` found a critical problem, such as a lost majority or stalled writes.
     NoQuorum = 4,
-    /// No node was reached, or not in time.
+    /// No node responded in time.
     NotReached = 5,
-    /// `drill`: a guard ended it.
+    /// A drill was aborted by one of its guards.
     Aborted = 6,
-    /// `drill`: it says nothing, because the fault was not proved or the cluster was not steady.
+    /// A drill was inconclusive, because its fault was not verified or the cluster was unstable.
     Inconclusive = 7,
     /// The command line is invalid.
     Usage = 64,
@@ -44,9 +42,9 @@ pub enum Exit {
     CorruptData = 65,
     /// An address to listen on is in use.
     AddressInUse = 69,
-    /// A rule of Raft was broken, or the program panicked.
+    /// A Raft safety property was violated, or the program panicked.
     Broken = 70,
-    /// The data folder is in use or cannot be made.
+    /// The data directory is in use or cannot be created.
     NoDataFolder = 73,
     /// Reading or writing failed.
     Io = 74,
@@ -54,7 +52,7 @@ pub enum Exit {
     NoSpace = 75,
     /// The data belongs to another cluster, node or store, or to a node that was removed.
     WrongIdentity = 76,
-    /// Not allowed.
+    /// The operation is not allowed.
     Refused = 77,
     /// A setting is invalid, or does not fit the data or the network.
     Configuration = 78,
@@ -67,10 +65,10 @@ impl From<Exit> for ExitCode {
 }
 
 impl Exit {
-    /// `check`: nothing can be said, as monitoring plugins say it.
+    /// The code with which `check` reports the UNKNOWN state of a monitoring plugin.
     pub const UNKNOWN: Self = Self::Degraded;
 
-    /// The exit code of an error: that of the first cause in its chain that has one.
+    /// Returns the exit code for the first recognized cause in an error's chain.
     #[must_use]
     pub fn of(error: &anyhow::Error) -> Self {
         let exit = |cause: &(dyn std::error::Error + 'static)| {
@@ -99,7 +97,7 @@ impl Exit {
         error.chain().find_map(exit).unwrap_or(Self::Failed)
     }
 
-    /// The exit code for the worst trouble of any node.
+    /// Returns the exit code for a node that has halted.
     #[must_use]
     pub const fn of_trouble(trouble: HaltReason) -> Self {
         match trouble {
@@ -140,7 +138,7 @@ impl Exit {
         usage.or_else(refused).or_else(|| cause.is::<NotReached>().then_some(Self::NotReached))
     }
 
-    /// `None`: the next cause decides.
+    /// Returns `None` if the error's source should determine the exit code.
     fn of_host(error: &HostError) -> Option<Self> {
         match error {
             HostError::Tokens(TokenError::Unsafe { .. }) => Some(Self::Refused),

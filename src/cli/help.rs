@@ -1,4 +1,5 @@
-//! The layout of `--help`: subcommands by task, flags by topic, and hints for commands of other tools.
+//! The layout of `--help`: subcommands by task, flags by topic, and hints for commands of other
+//! tools.
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -21,7 +22,8 @@ pub const GROUPS: &[(&str, &[&str])] = &[
 const ENGINE_FLAGS: &str =
     "preset tls-cert tls-key user password-file metrics-port http-port election-timeout key-prefix no-discover";
 
-/// A flag that identifies the commands concerned, a heading, and the flags under it.
+/// Each entry has a marker flag, a heading, and the flags to list under that heading in commands
+/// that have the marker flag.
 const TOPICS: &[(&str, &str, &str)] = &[
     ("listen", "Cluster", "id id-map cluster listen control advertise-control peers join bootstrap bootstrap-once"),
     ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
@@ -111,7 +113,8 @@ const MAIN_OPTIONS: &str = "Options:
 
 Use --help for all options, and `raft-tui <COMMAND> --help` for a command.";
 
-/// Adds headings and examples to a command and its subcommands. `path` is its name after `raft-tui`.
+/// Adds headings and examples to a command and its subcommands. `path` is its name after
+/// `raft-tui`.
 fn arrange(mut command: Command, path: &str) -> Command {
     let has = |flag: &str| command.get_arguments().any(|arg| arg.get_long() == Some(flag));
     let topics: Vec<_> = TOPICS.iter().filter(|(marker, ..)| has(marker)).collect();
@@ -130,13 +133,13 @@ fn arrange(mut command: Command, path: &str) -> Command {
     })
 }
 
-/// The definition of the command line with its headings and examples.
+/// Adds help headings and examples to the whole command line.
 #[must_use]
 pub fn arranged(command: Command) -> Command {
     arrange(command, "")
 }
 
-/// The program's own help. clap cannot group subcommands, so they are listed here.
+/// Renders the top-level help. The subcommands are listed manually, because clap cannot group them.
 #[must_use]
 pub fn overview(command: Command, is_long: bool) -> String {
     let mut list = String::new();
@@ -170,7 +173,7 @@ pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
     line
 }
 
-/// The command to suggest for words that start with an unknown subcommand.
+/// Suggests a command for arguments that start with an unknown subcommand.
 pub(super) fn hint(words: &[&str]) -> Option<String> {
     let first = *words.first()?;
     if let Some((_, here)) = HINTS.iter().find(|(tried, _)| tried.split(' ').any(|word| word == first)) {

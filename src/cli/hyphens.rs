@@ -12,7 +12,7 @@ use crate::model::grammar::Grammar;
 /// The subcommands whose operands are an operation with keys and values.
 const TAKE_OPERATIONS: [&str; 3] = ["submit", "read", "ctl"];
 
-/// The flag that a word names, and whether the word includes its value.
+/// Looks up the flag in an argument. Also returns whether the argument includes the flag's value.
 fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
     let (name, has_value) = word.split_once('=').map_or((word, false), |(name, _)| (name, true));
     command.get_arguments().find_map(|arg| {
@@ -28,7 +28,7 @@ fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
     })
 }
 
-/// Whether these operands are a command of the state machine that has its key but lacks a value.
+/// Returns whether the operands form a state machine command with a key but no value.
 fn lacks_value(subcommand: &str, operands: &[String]) -> bool {
     let command = match (subcommand, operands) {
         ("submit", command) => command,

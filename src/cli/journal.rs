@@ -19,7 +19,7 @@ use crate::server::control::{audit, journal};
 use crate::util::input::{self, InputLimit};
 use crate::util::text::{safe, utc};
 
-/// A node rotates its audit log long before this.
+/// The size limit for an audit log file. Nodes rotate their audit logs well below this size.
 const AUDIT_LOG: InputLimit = InputLimit { name: "file of the audit log", bytes: 64 << 20 };
 
 #[derive(Clone, Debug, Args)]

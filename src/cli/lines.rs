@@ -1,20 +1,13 @@
-//! What plain output writes: one sentence a line, or one JSON object a line.
+//! Formats events and responses as lines of text or JSON.
 //!
-//! Sentences: `00:01.230 n3 leads term 8 …` tells what happened at which cluster time; an answer begins with `= ` where
-//! the operator got what was asked for and with `! ` where not, on each of its lines.
+//! In text, an event starts with its cluster time, as in `00:01.230 n3 leads term 8`. Each line of
+//! a response starts with `= ` on success, and with `! ` on failure.
 //!
-//! JSON: the field `e` says what an object is. Fields are only ever added; unknown is `null`; nodes are strings (`"n3"`);
-//! times are microseconds of cluster time.
+//! In JSON, the field `e` holds the kind of object: `start`, `event`, `answer` or `missed`. Fields
+//! are only ever added, and unknown values are `null`. `docs/reference/formats.md` lists the
+//! fields.
 //!
-//! | `e` | fields besides `e` and `version` |
-//! | --- | --- |
-//! | `start` | `program`, `cluster`, `nodes` (a list), `seed`, `pace`, `data`, and `values_masked` where they are |
-//! | `event` | `number`, `at_us`, `at` (the time of day in UTC, where it is known), `severity` (`info` `notice` `warn` `error`), `node`, `term`, `what` (dense), `text` (a sentence) |
-//! | `answer` | `line`, `command`, `ok`, `kind` (`done` `applied` `value` `not_applied` `unknown` `status` `refused` `timed_out` `wrong`), `text`, and where they apply `code` (of what is no success, listed in `docs/reference/formats.md`), `index`, `term`, `node`, `reply`, `swapped` (of a compare-and-swap), `took_us`, `status` (`insight/report/status.rs`) |
-//! | `missed` | `count` of events that the reader of the output was too slow for |
-//!
-//! Kept true: nothing that a terminal would obey is in a line; one call gives whole lines.
-//! Not here: when a line is written (`plain.rs`), the words of an event (`model/narrate.rs`).
+//! Every function returns complete lines without terminal control characters.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -36,19 +29,19 @@ use crate::tui::glyphs::{self, Glyphs};
 use crate::util::text::{clip, is_safe, utc};
 use crate::util::units::{clock, counted};
 
-/// Most cells of a command that an answer repeats.
+/// The maximum display width of the command that a response echoes.
 const COMMAND_CELLS: usize = 400;
 
-/// How lines are written.
+/// The format of output lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Sentences,
-    /// For people whose locale or terminal has ASCII only. What was written into the cluster stays as it is.
+    /// Text for terminals without Unicode. Values stored in the cluster are not transliterated.
     AsciiSentences,
     Json,
 }
 
-/// A command as it was read.
+/// One line of input with its line number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InputLine {
     /// Line of the input, counted from 1.
@@ -57,20 +50,20 @@ pub struct InputLine {
 }
 
 impl Form {
-    /// Sentences in the signs that this locale and terminal have.
+    /// Returns the text format that the locale and the terminal support.
     #[must_use]
     pub fn for_people() -> Self {
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
         if has_unicode { Self::Sentences } else { Self::AsciiSentences }
     }
 
-    /// A sentence of ours in the signs of this form.
+    /// Replaces the Unicode symbols in a message if this format is limited to ASCII.
     #[must_use]
     pub fn spell(self, text: &str) -> Cow<'_, str> {
         Glyphs::of(self == Self::AsciiSentences).spell(text)
     }
 
-    /// The first line: what runs here.
+    /// Formats the first line of output, which describes the cluster.
     #[must_use]
     pub fn start(self, view: &ClusterView) -> String {
         let program = env!("CARGO_PKG_VERSION");
@@ -97,8 +90,8 @@ impl Form {
         }
     }
 
-    /// A line for what happened, if it is worth one; `before` is what was told of the node's incarnation before,
-    /// `unix_us` the time of day in microseconds since 1970.
+    /// Formats an event, or returns `None` if the event is not shown. `before` is the node's
+    /// previous run state, and `unix_us` is the wall-clock time.
     #[must_use]
     pub fn happened(self, happened: &ClusterEvent, before: Option<&RunState>, unix_us: Option<u64>) -> Option<String> {
         let returned = || match (&happened.what, before) {
@@ -143,13 +136,13 @@ impl Form {
         })
     }
 
-    /// What a command came to. `commands` describe the machine's replies.
+    /// Formats the response to a command. `commands` formats the replies of the state machine.
     #[must_use]
     pub fn answered(self, asked: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
         self.answered_as(None, asked, answer, commands)
     }
 
-    /// The same with what was forecast of it, for programs.
+    /// Formats the response to a command, and includes the forecast in JSON output.
     #[must_use]
     pub fn answered_as(
         self,
@@ -190,7 +183,8 @@ impl Form {
         }
     }
 
-    /// A line that is no command, or cannot be carried out here; `why` is safe to print.
+    /// Formats the error for an invalid or rejected input line. The message must already be
+    /// sanitized.
     #[must_use]
     pub fn wrong(self, asked: &InputLine, why: &str) -> String {
         match self {
@@ -205,7 +199,8 @@ impl Form {
         }
     }
 
-    /// All commands that begin with this word, or all; `None` where there is none.
+    /// Formats the help for the command `about`, or for all commands if `about` is empty. Returns
+    /// `None` if there is no such command.
     #[must_use]
     pub fn help(self, asked: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
         let is_meant = |usage: &str| about.is_empty() || usage.split_whitespace().next() == Some(about);
@@ -227,7 +222,7 @@ impl Form {
         })
     }
 
-    /// Events that were not written, because nobody took the lines fast enough.
+    /// Formats the notice that events were dropped because the output was read too slowly.
     #[must_use]
     pub fn missed(self, count: u64) -> String {
         match self {
@@ -239,8 +234,8 @@ impl Form {
     }
 }
 
-/// A line so that it can be typed again and means the same: as it was typed, or with what could hide written out between
-/// quotes.
+/// Returns an input line for display. Control and invisible characters are escaped so that the line
+/// still parses to the same operation.
 fn echo(asked: &InputLine, commands: &'static dyn CommandSet) -> String {
     let typed = asked.text.trim();
     if is_safe(typed) {
@@ -250,7 +245,7 @@ fn echo(asked: &InputLine, commands: &'static dyn CommandSet) -> String {
     grammar.parse(typed).map_or_else(|_| safe(typed), |operation| grammar.print(&operation))
 }
 
-/// Nothing here can fail to be written: no maps with odd keys, no numbers that JSON does not have.
+/// Serializes a value. This cannot fail, because the output types have only string keys.
 fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

@@ -1,7 +1,6 @@
-//! The command line: what can be written on it, and how the program ends.
+//! Parses the command line, runs the subcommand and determines the exit code.
 //!
-//! Kept true: an invalid command line changes nothing, says what is wrong and exits with 64.
-//! Not here: what a session does (`session/`), the window (`tui/`), the log file (`telemetry.rs`).
+//! An invalid command line changes nothing, prints an error and exits with code 64.
 
 pub mod attach;
 pub mod certs;
@@ -71,11 +70,11 @@ use run::ShowArguments;
 use stdio::Printer;
 use trace::TraceFile;
 
-/// The flags that `--engine` cannot honor.
+/// The flags that apply only to raft-tui nodes, and therefore conflict with `--engine`.
 const OWN_NODES_ONLY: [&str; 9] =
     ["pace", "heartbeat", "lease_reads", "data_dir", "memory", "snapshot_entries", "present", "tour", "trace"];
 
-/// The umask that the program was started with, if it has changed it.
+/// The original umask, saved when the program sets a stricter one.
 static USER_UMASK: OnceLock<Mode> = OnceLock::new();
 
 /// Watch, understand, break and repair a Raft cluster.
@@ -138,7 +137,6 @@ pub struct Arguments {
     #[arg(long, value_name = "ENTRIES", default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_entries: u64,
 
-    /// How it is shown.
     #[command(flatten)]
     pub show: ShowArguments,
 
@@ -162,7 +160,6 @@ pub struct Arguments {
     paths: CommandPaths,
 }
 
-/// The subcommands.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Command {
     /// Step Raft cores manually with JSON commands
@@ -227,9 +224,9 @@ const EXAMPLES: &str = "Examples:
   raft-tui --pace real --data-dir ./demo  run in real time and keep the data
   printf 'wait leader\\ncrash leader\\nwait leader\\nstatus\\n' | raft-tui --plain";
 
-/// Microseconds of cluster time that a message takes, unless cluster time is real time.
+/// The artificial message delay in cluster time, used unless the pace is real time.
 const LINK_DELAY_US: u64 = 15_000;
-/// Most entries that a log keeps after they are in a snapshot.
+/// The maximum number of entries that a log keeps after a snapshot covers them.
 const KEEP_ENTRIES_MAX: u64 = 5_000;
 
 fn pace(text: &str) -> Result<Pace, values::ValueError> {
@@ -237,18 +234,20 @@ fn pace(text: &str) -> Result<Pace, values::ValueError> {
 }
 
 impl Arguments {
-    /// Parses a command line, the program's name first. If there is nothing to run, help or the error has been printed.
+    /// Parses a command line that starts with the program name. On `Err`, the help or the error
+    /// message has already been printed.
     pub fn read(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Self, Exit> {
         Self::read_with(line, &Preferences::default())
     }
 
-    /// The same with other defaults.
+    /// Parses a command line, with the user's preferences as the defaults of flags.
     fn read_with(
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
         preferences: &Preferences,
     ) -> Result<Self, Exit> {
         let line = help::with_flags_for_words(line.into_iter().map(Into::into).collect());
-        // To a monitoring system 64 means nothing, and it shows only what is on standard output.
+        // `check` must report usage errors as UNKNOWN on standard output, where monitoring systems
+        // look.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
         let mut command = preferences.set_defaults(tolerant(definition()));
@@ -267,7 +266,7 @@ impl Arguments {
             if let Some(exit) = print_top_level(&error, &command, &line) {
                 return exit;
             }
-            // A closed output cannot be reported anywhere.
+            // A failure to print the message cannot be reported.
             let _ = print(&error);
             match error.use_stderr() {
                 true if is_plugin => {
@@ -280,7 +279,7 @@ impl Arguments {
         })
     }
 
-    /// The speed of cluster time at the start.
+    /// Returns the initial speed of cluster time.
     #[must_use]
     pub fn pace(&self) -> Pace {
         self.pace.unwrap_or(Pace::PEOPLE)
@@ -291,18 +290,18 @@ impl Arguments {
         Ok(Timing { lease_reads: self.lease_reads, ..timing })
     }
 
-    /// The cluster to start.
+    /// Returns the configuration of the cluster to start.
     #[must_use]
     pub fn spec(&self) -> Spec {
         let pace = self.pace();
-        // The artificial delay makes messages visible; real time gets none.
+        // In slow motion, an artificial delay makes messages visible in the dashboard.
         let link_delay_us = if pace == Pace::REAL { 0 } else { LINK_DELAY_US };
         let disks = match &self.data_dir {
             _ if self.memory => Disks::Memory,
             Some(folder) => Disks::Folder(folder.clone()),
             None => Disks::Temporary,
         };
-        // The one in a scene must come soon.
+        // Scenes need frequent snapshots, so that the audience does not wait for one.
         let most = if self.present.is_some() { drill::SNAPSHOT_ENTRIES } else { u64::MAX };
         let snapshot_entries = self.snapshot_entries.min(most);
         Spec {
@@ -324,7 +323,7 @@ pub fn definition() -> clap::Command {
     help::arranged(Arguments::command().mut_subcommand("node", supervisor::with_variables))
 }
 
-/// Prints the program's own help, or a hint for an unknown subcommand, if the error calls for one.
+/// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
 fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsString]) -> Option<Exit> {
     let words: Vec<_> = line.iter().skip(1).filter_map(|word| word.to_str()).collect();
     let is_member_change = words.first() == Some(&"member") && error.kind() == ErrorKind::InvalidSubcommand;
@@ -338,9 +337,8 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
     Some(Exit::Usage)
 }
 
-/// What is no number is said as it is said of everything else: with an example.
+/// Replaces the standard library's message for an invalid number with one that has an example.
 fn in_plain_words(error: clap::Error) -> clap::Error {
-    // As the standard library says it.
     let words =
         ["invalid digit found", "cannot parse integer", "number too large", "number too small", "invalid float"];
     let is_no_number = |why: String| words.iter().any(|word| why.starts_with(word));
@@ -355,7 +353,7 @@ fn in_plain_words(error: clap::Error) -> clap::Error {
     clap::Error::raw(ErrorKind::ValueValidation, why)
 }
 
-/// An error about a value that nobody wrote behind its flag speaks of the variable that it came from.
+/// Makes an error name the environment variable instead of the flag, if the value came from there.
 fn about_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
     fn variable(command: &clap::Command, flag: &str) -> Option<String> {
         let here = command.get_arguments().find(|arg| arg.get_long() == Some(flag)).and_then(clap::Arg::get_env);
@@ -373,7 +371,7 @@ fn about_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
     error
 }
 
-/// Prints an error or a help text, in ASCII where the locale has no more.
+/// Prints an error or a help text, in ASCII if the locale lacks Unicode.
 fn print(error: &clap::Error) -> io::Result<()> {
     let text = error.render().to_string();
     match Form::for_people().spell(&text) {
@@ -383,7 +381,7 @@ fn print(error: &clap::Error) -> io::Result<()> {
     }
 }
 
-/// The first line; where that only begins a list, the list's first too.
+/// Returns the first line of an error. If that line ends in a colon, the second line is appended.
 fn first_line(text: &str) -> String {
     let mut lines = text.lines().map(|line| line.trim().trim_start_matches("error: "));
     let first = lines.next().unwrap_or_default();
@@ -391,16 +389,17 @@ fn first_line(text: &str) -> String {
     sanitize_str(&(first.to_owned() + &more.unwrap_or_default()))
 }
 
-/// Accepts choices in any letter case, and treats an empty variable such as `RAFT_TUI_NAME=` as unset.
+/// Accepts choices in any letter case, and treats an empty variable such as `RAFT_TUI_NAME=` as
+/// unset.
 fn tolerant(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.to_string_lossy().trim().is_empty());
     let command = command.mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(None) } else { arg });
-    // Column names stay strings, so their case would matter later.
+    // `--columns` stays case-sensitive, because its values are compared as strings later.
     let is_choice = |arg: &clap::Arg| arg.get_action().takes_values() && arg.get_id() != "columns";
     command.mut_args(|arg| if is_choice(&arg) { arg.ignore_case(true) } else { arg }).mut_subcommands(tolerant)
 }
 
-/// The whole program: parses the command line, runs, and prints an error to standard error.
+/// Runs the program, and prints any error to standard error.
 pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit {
     #[cfg(feature = "mutants")]
     crate::util::mutants::choose_by_environment();
@@ -416,7 +415,7 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
         keep_private();
     }
     crate::util::process::raise_open_file_limit();
-    // The panic hook has printed everything.
+    // After a panic, the panic hook has already printed the message.
     let Ok(result) = std::panic::catch_unwind(AssertUnwindSafe(|| dispatch(&arguments))) else { return Exit::Broken };
     let failed = |error: anyhow::Error| {
         stdio::report(&with_causes(&error));
@@ -457,7 +456,7 @@ fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
     }
 }
 
-/// Reads the command line of a dashboard again, with what its person prefers.
+/// Parses the command line again with the user's preferences, if the command opens a dashboard.
 fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments, Exit> {
     let is_simulated = matches!(&arguments.command, Some(Command::Sim(sim)) if sim.screen);
     if !is_simulated && !matches!(arguments.command, None | Some(Command::Attach(_) | Command::Replay(_))) {
@@ -485,11 +484,11 @@ fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments
 fn keep_private() {
     USER_UMASK.get_or_init(|| rustix::process::umask(Mode::RWXG | Mode::RWXO));
     let none = Rlimit { current: Some(0), maximum: Some(0) };
-    // Best effort: some systems do not allow it.
+    // Errors are ignored, because some systems do not allow changing this limit.
     let _ = setrlimit(Resource::Core, none);
 }
 
-/// Starts the cluster and serves it until it ends.
+/// Starts a new cluster and runs the console until it exits.
 fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     if arguments.local.engine.is_some() {
         let timeout = arguments.election_timeout.map(std::time::Duration::from_micros);
@@ -530,13 +529,13 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     let told = Arc::clone(&attach);
     let start = async move {
         let (session, guard, attach) = native::start_processes(spec).await?;
-        // Set once, here.
+        // This cannot fail, because nothing else sets the cell.
         let _ = told.set(attach);
         Ok((session, guard))
     };
     let exit = show.run(data_dir, start, finish);
     if let Some(attach) = attach.get().filter(|_| arguments.keep) {
-        // A closed standard error cannot be reported anywhere.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(io::stderr(), "the nodes keep running; {attach}");
     }
     exit

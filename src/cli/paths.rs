@@ -15,7 +15,7 @@ use super::errors::UsageError;
 use crate::util::{durable, input, output};
 use PathRole::{Appended, Directory, Input, Location, Output, OutputFile};
 
-/// Text that the start of an earlier output contains.
+/// Strings that appear near the start of a file if raft-tui has written it.
 pub type Signature = &'static [&'static str];
 
 /// How much of an existing file is searched for its signature.
@@ -28,21 +28,22 @@ const HISTORY: Signature = &["{\"e\":\""];
 /// What a command does with a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathRole {
-    /// Reads it; `-` is standard input.
+    /// The command reads the file. `-` is standard input.
     Input,
-    /// Replaces it; `-` is standard output.
+    /// The command replaces the file. `-` is standard output.
     Output(Signature),
-    /// Replaces it, and needs standard output for something else.
+    /// The command replaces the file. `-` is not allowed, because standard output is in use.
     OutputFile(Signature),
-    /// Appends to it; `-` is a standard stream.
+    /// The command appends to the file. `-` is a standard stream.
     Appended,
-    /// Creates this directory and writes files into it.
+    /// The command creates the directory and writes files into it.
     Directory,
-    /// Stores or runs it, or checks it by its own rules. It cannot be `-`.
+    /// The command stores, executes or validates the path itself. `-` is not allowed.
     Location,
 }
 
-/// The subcommand (`*` for any), the argument's id, and its role. The first match counts.
+/// The role of each path argument, by subcommand (`*` for any) and argument ID. The first match
+/// wins.
 pub const PATHS: &[(&str, &str, PathRole)] = &[
     ("export", "html", Output(&["<!doctype html>", ": a recording</title>"])),
     ("export", "md", Output(&["\n\n- Recorded from "])),
@@ -56,7 +57,7 @@ pub const PATHS: &[(&str, &str, PathRole)] = &[
     ("sim", "trace", Output(TRACE)),
     ("sim", "history", Output(HISTORY)),
     ("load", "history", Output(HISTORY)),
-    // It replaces a file only with --force.
+    // No signature is needed, because `snapshot save` replaces a file only with --force.
     ("snapshot save", "file", Output(&[])),
     ("snapshot inspect", "file", Input),
     ("snapshot restore", "file", Input),
@@ -90,7 +91,7 @@ pub const PATHS: &[(&str, &str, PathRole)] = &[
     ("*", "tls_key", Input),
 ];
 
-/// The role of an argument of a subcommand such as `snapshot save`, if it is a path.
+/// Returns the role of an argument, or `None` if the argument is not a path.
 #[must_use]
 pub fn role(subcommand: &str, id: &str) -> Option<PathRole> {
     let (.., role) = PATHS.iter().find(|(of, known, _)| *known == id && ["*", subcommand].contains(of))?;
@@ -138,7 +139,7 @@ impl CommandPaths {
         self.0.iter().any(NamedPath::claims_stdout)
     }
 
-    /// Refuses an output that would fail or destroy something. It changes nothing.
+    /// Checks that every output is writable and overwrites nothing important. No file is modified.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         for (place, named) in self.0.iter().enumerate() {
             let NamedPath { name, path, role } = named;
@@ -154,7 +155,7 @@ impl CommandPaths {
             let checked = match role {
                 Input | Location => Ok(()),
                 Directory => durable::check_directory(path),
-                // A log is opened after the data directory was created.
+                // The log's directory may be missing now if it is created with the data directory.
                 Appended if self.will_create(durable::parent(path)) => Ok(()),
                 Appended => check_file(path, &[]).and_then(|()| check_appendable(path)),
                 Output(signature) | OutputFile(signature) => check_file(path, signature),
@@ -232,7 +233,8 @@ fn start_of(path: &Path) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-/// A log may be shared with other programs, so only files that lines would corrupt are refused.
+/// Fails if appending would corrupt the file. Other existing files are allowed, because a log may
+/// be shared with other programs.
 fn check_appendable(path: &Path) -> io::Result<()> {
     let start = if path.is_file() { start_of(path).unwrap_or_default() } else { Vec::new() };
     if [b"-----BEGIN ".as_slice(), RECORDING[0].as_bytes(), &crate::storage::backup::MAGIC]

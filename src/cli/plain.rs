@@ -1,11 +1,11 @@
-//! A session without a screen: commands from a reader, one a line; sentences to a writer.
+//! The `--plain` front end, which reads one command per line and prints responses and events.
 //!
-//! Each command is answered before the next is begun, so a script is a sequence; what happens meanwhile is told as it
-//! happens. `help` and `#` comments are ours, everything else is the grammar's.
+//! Commands run one at a time, and events are printed as they arrive. The output contains no escape
+//! sequences.
 //!
-//! Kept true: the cluster never waits for whoever reads the output: events that find no room are counted, answers always
-//! find room, because a command is begun only when there is room for its answer. Not one escape sequence is written.
-//! Not here: how lines look (`lines.rs`), what commands mean (`model/grammar/`), signals (`mod.rs` hands in their end).
+//! A slow reader never blocks the cluster. Events that do not fit into the output queue are dropped
+//! and counted. Responses are never dropped, because a command starts only when the queue has
+//! space.
 
 use std::io;
 use std::pin::pin;
@@ -27,34 +27,33 @@ use crate::session::Session;
 use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
 
-/// Lines that may wait for the writer.
+/// The capacity of the output queue, in lines.
 const LINES_WAITING: usize = 4_096;
-/// Of these, how many only answers may take.
+/// The part of the output queue that is reserved for responses.
 const KEPT_FOR_ANSWERS: usize = 16;
-/// How long the cluster may take to stop, and then the writer to write, when the input has ended.
+/// The timeout for stopping the cluster, and again for flushing the output, on a normal exit.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The same after a signal, when all of it must be over within a second: the cluster first …
+/// The timeout for stopping the cluster after a signal, when the program must exit within a second.
 const HURRY_STOP: Duration = Duration::from_millis(550);
-/// … then the writer.
+/// The timeout for flushing the output after a signal.
 const HURRY_WRITE: Duration = Duration::from_millis(200);
 
-/// How the session is coming to its end.
+/// The reason that the session ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     InputEnded,
-    /// Somebody said `quit`, and it was done.
+    /// The `quit` command has completed.
     Quit,
     Interrupted,
-    /// Nobody reads any more.
     OutputClosed,
-    /// The cluster is gone without having been asked.
+    /// The cluster stopped unexpectedly.
     ClusterGone,
 }
 
-/// Serves one session until the input ends, somebody says `quit`, the output closes or `end` is ready.
+/// Runs a session until the input ends, `quit` completes, the output closes or `end` completes.
 ///
-/// Gives [`Exit::Broken`] when a rule of Raft was broken, [`Exit::Failed`] when a command failed or was not answered,
-/// [`Exit::Io`] when the output could not be written, else [`Exit::Fine`].
+/// Returns [`Exit::Broken`] after a safety violation, [`Exit::Failed`] if a command failed or got
+/// no response, and [`Exit::Io`] if the output could not be written.
 pub async fn run_plain<R, W>(session: Session, input: R, output: W, form: Form, end: impl Future<Output = ()>) -> Exit
 where
     R: AsyncBufRead + Send + Unpin + 'static,
@@ -121,7 +120,7 @@ impl Plain {
         }
     }
 
-    /// Carries one line out, or says why not.
+    /// Starts the command on an input line, or prints why the line is rejected.
     fn begin(&mut self, read: Read) {
         let (asked, why) = match read {
             Read::Line(asked) => (asked, None),
@@ -149,7 +148,7 @@ impl Plain {
         if let Some(why) = self.unconfirmed(&operation) {
             return self.refuse(&asked, &why);
         }
-        // It would wait for ever, and so would the line that lets the clock run again.
+        // With a stopped clock these operations never finish, and would block the `resume` command.
         let takes_time = matches!(
             operation,
             Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }
@@ -165,7 +164,8 @@ impl Plain {
         }
     }
 
-    /// A change of members that ends what others rely on, and cannot be taken back. Nobody is asked here whether it is meant.
+    /// Returns an error message for a risky membership change on an existing cluster, because plain
+    /// mode cannot ask for confirmation.
     fn unconfirmed(&self, operation: &Operation) -> Option<String> {
         let view = self.session.view.borrow();
         if !matches!(operation, Operation::Members(_)) || view.session.hosting != Hosting::Attached {
@@ -180,11 +180,11 @@ impl Plain {
         self.say(self.form.wrong(asked, why));
     }
 
-    /// Tells an observation; true when it was the answer to `quit`.
+    /// Prints an event or a response. Returns true if `quit` has completed.
     fn observe(&mut self, observation: Observation) -> bool {
         match observation {
             Observation::Event(happened) => {
-                // A gap in the numbers is what the cluster could not hand over.
+                // A gap in the event numbers means that the session has dropped events.
                 if self.last_happened > 0 {
                     self.missed += happened.number.saturating_sub(self.last_happened + 1);
                 }
@@ -210,7 +210,7 @@ impl Plain {
         }
     }
 
-    /// Writes an event's line, if there is room for it.
+    /// Queues the line of an event, or counts the event as missed if the queue is nearly full.
     fn tell(&mut self, line: String) {
         if self.lines.capacity() <= KEPT_FOR_ANSWERS {
             self.missed += 1;
@@ -219,11 +219,11 @@ impl Plain {
         }
     }
 
-    /// Writes a line; there is room for it.
+    /// Queues a line. The caller must ensure that the queue has space.
     fn say(&mut self, line: String) {
         if self.missed > 0 && self.lines.capacity() > 1 {
             let missed = self.form.missed(std::mem::take(&mut self.missed));
-            // Only a closed output refuses it, and that ends the session.
+            // Sending fails only if the output is closed, which ends the session anyway.
             let _ = self.lines.try_send(missed);
         }
         let _ = self.lines.try_send(line);
@@ -239,7 +239,7 @@ impl Plain {
                 if let Some((_, asked, _)) = self.waiting.take() {
                     self.refuse(&asked, "interrupted before the response arrived");
                 }
-                // A cluster that does not stop in time is ended with the process.
+                // If the cluster does not stop in time, it ends when the process exits.
                 let _ = timeout(stop_within, self.stop()).await;
             }
             Ending::ClusterGone => {
@@ -260,13 +260,13 @@ impl Plain {
             _ if broken => Exit::Broken,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
             _ if failed => Exit::Failed,
-            // The rest of the input was not run.
+            // A closed output is a failure, because the remaining commands were not run.
             _ if ending == Ending::OutputClosed => Exit::Io,
             _ => Exit::Fine,
         }
     }
 
-    /// Asks the cluster to stop, and tells what happens until it has.
+    /// Stops the cluster, and keeps printing events until it has stopped.
     async fn stop(&mut self) {
         self.last_id += 1;
         let id = self.last_id;
@@ -286,21 +286,22 @@ impl Plain {
 #[derive(Debug)]
 pub(super) enum Read {
     Line(InputLine),
-    /// It cannot be a command, and why.
+    /// A line that is unreadable, too long or not UTF-8, with the error message.
     Wrong(InputLine, String),
 }
 
-/// The next command, not before there is room for its answer. Nothing is lost when this is dropped half-way.
+/// Waits until the output queue has space for a response, and returns the next command. This
+/// function is cancel-safe.
 async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiver<Read>) -> Option<Read> {
     match output.reserve_many(KEPT_FOR_ANSWERS).await {
         Ok(room) => drop(room),
-        // The closed output ends the session by another branch.
+        // The caller's `select!` detects the closed output in another branch.
         Err(_) => std::future::pending().await,
     }
     commands.recv().await
 }
 
-/// Reads lines of text. `other_bytes` says how they may be written.
+/// Sends each input line to `commands`. `other_bytes` is the hint shown for invalid UTF-8.
 pub(super) async fn read_lines(
     mut input: impl AsyncBufRead + Unpin,
     commands: mpsc::Sender<Read>,
@@ -332,7 +333,7 @@ pub(super) async fn read_lines(
     }
 }
 
-/// Returns whether the end of the line was found.
+/// Discards the rest of the current line. Returns false if the input ends first.
 async fn skip_line(mut input: impl AsyncBufRead + Unpin) -> bool {
     while let Ok(buffer @ [_, ..]) = input.fill_buf().await {
         let end = buffer.iter().position(|byte| *byte == b'\n');

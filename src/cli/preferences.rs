@@ -1,10 +1,8 @@
-//! `config.toml`: what a person prefers for every dashboard.
+//! Reads the user's dashboard preferences from `config.toml`.
 //!
-//! Settings have the names of the flags, which take precedence. `[keys]` gives actions other keys; the same lines can
-//! stand in `keys.toml` beside it instead.
-//!
-//! Kept true: a name or a value that is not known is refused with its line; commands for scripts never read this file.
-//! Not here: flags (`mod.rs`, `run.rs`), the settings of nodes (`config.rs`), contexts (`contexts.rs`).
+//! Settings have the same names as flags, and flags take precedence. Key bindings go in the
+//! `[keys]` table or in a separate `keys.toml`. Unknown names and invalid values are rejected with
+//! their line number. Commands meant for scripts never read these files.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +17,7 @@ use crate::tui::keymap::Keymap;
 use crate::tui::{self, TuiOptions};
 use crate::util::text::{nearest, sanitize_str};
 
-/// Flags that can stand in the file, with an example of each.
+/// The flags that can be set in `config.toml`, each with an example value.
 const FLAGS: [(&str, &str); 10] = [
     ("layout", "\"table\""),
     ("columns", "[\"term\", \"commit\", \"lag\"]"),
@@ -33,27 +31,28 @@ const FLAGS: [(&str, &str); 10] = [
     ("pace", "\"1/10\""),
 ];
 
-/// What a person prefers.
+/// The user's dashboard preferences.
 #[derive(Debug, Default)]
 pub struct Preferences {
     /// Flags and their values, as on the command line.
     flags: Vec<(&'static str, String)>,
     pub keymap: Keymap,
-    /// Settings that cannot work. `config check` refuses them; the dashboard warns, because earlier releases accepted them.
+    /// Settings that cannot work. `config check` refuses them; the dashboard warns, because earlier
+    /// releases accepted them.
     pub problems: Vec<ConfigError>,
 }
 
-/// The file that holds nothing but keys.
+/// The name of the optional file that contains only key bindings.
 const KEYS_FILE: &str = "keys.toml";
 
-/// Where the files are, whether they exist or not.
+/// Returns the default paths of the preference files, which may not exist.
 pub(super) fn usual_files() -> Vec<PathBuf> {
     let folder = crate::util::settings::config_dir(|name| std::env::var(name).ok());
     folder.iter().flat_map(|folder| [folder.join("config.toml"), folder.join(KEYS_FILE)]).collect()
 }
 
 impl Preferences {
-    /// Those of the usual files; none where there is no file.
+    /// Loads the preferences from the default paths, and skips missing files.
     pub fn here() -> Result<Self, ConfigError> {
         let mut all = Self::default();
         for path in usual_files().into_iter().filter(|path| path.is_file()) {
@@ -70,7 +69,7 @@ impl Preferences {
         Ok(all)
     }
 
-    /// Reads what stands in the file at `path`.
+    /// Parses `text`, the contents of the preference file at `path`.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
         let wrong = |name: &str, why: String| {
             let is_it =
@@ -139,11 +138,11 @@ impl Preferences {
         Ok(found)
     }
 
-    /// Makes them the defaults of the flags.
+    /// Sets the preferences as the default values of their flags.
     #[must_use]
     pub(super) fn set_defaults(&self, command: clap::Command) -> clap::Command {
         let in_one = |command: clap::Command| {
-            // The seed of a simulated run decides how many nodes it has.
+            // `sim` ignores the `nodes` preference, because the seed determines the cluster size.
             let is_simulated = command.get_name() == "sim";
             let value = |arg: &clap::Arg| {
                 let (flag, value) = self.flags.iter().find(|(flag, _)| arg.get_long() == Some(flag))?;
@@ -166,7 +165,7 @@ fn texts(value: &Value) -> Option<Vec<String>> {
     }
 }
 
-/// A file with all settings, none of them in force.
+/// Returns a `config.toml` template with all settings commented out.
 pub(super) fn example() -> String {
     let mut out = String::from("# Dashboard settings. Flags take precedence.\n");
     for (flag, example) in FLAGS {

@@ -1,11 +1,8 @@
-//! What nodes do in vain again and again, told as few lines.
+//! Collapses repeated events in text output, such as the pre-votes of an isolated node.
 //!
-//! A node without a leader asks for pre-votes for as long as it is cut off. People read the first time, then each time that
-//! there were four times as many, and the last when something else comes of it, each with its number. Programs get all.
-//!
-//! Kept true: what is folded is of one node, one term and one sort, with nothing else told of that node in between; how many
-//! there were is told in the end.
-//! Not here: what is done in vain (`model/narrate.rs`), the window's own folding (`tui/state.rs`).
+//! The 1st, 4th, 16th and so on of a series are printed, and so is the final count. A series
+//! consists of events of one kind, node and term, and ends at any other event of that node. JSON
+//! output includes every event.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +12,13 @@ use crate::model::{ClusterEvent, ClusterEventKind, RunState};
 use crate::raft::{NodeId, Term};
 use crate::util::units::clock;
 
-/// What comes later than this, in microseconds of cluster time, is a new beginning.
+/// A gap of this much cluster time between two events starts a new series.
 const WITHIN_US: u64 = 1_000_000;
 
-/// Told when there were so many times as many as when it was told before.
+/// A series is printed again each time its count has grown by this factor.
 const GROWS: u64 = 4;
 
-/// So many are counted at a time: some of each node.
+/// The maximum number of series that are tracked at once.
 const SEEN_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -44,7 +41,7 @@ impl Seen {
     }
 }
 
-/// Makes lines of what happens.
+/// Formats events as lines, and collapses repetitions.
 #[derive(Debug)]
 pub struct Repeats {
     form: Form,
@@ -53,13 +50,12 @@ pub struct Repeats {
 }
 
 impl Repeats {
-    /// Lines of this form.
     #[must_use]
     pub const fn new(form: Form) -> Self {
         Self { form, run_states: BTreeMap::new(), seen: BTreeMap::new() }
     }
 
-    /// The lines for what happened, in order; `unix_us` is the time of day in microseconds since 1970, where it is known.
+    /// Returns the lines to print for an event. `unix_us` is the wall-clock time, if known.
     pub fn lines(&mut self, happened: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
         let before = match &happened.what {
             ClusterEventKind::RunState { node, run_state } => self.run_states.insert(*node, run_state.clone()),
@@ -90,7 +86,7 @@ impl Repeats {
         lines
     }
 
-    /// How many there were of what was not told to its end.
+    /// Ends all series, and returns the final counts that have not been printed yet.
     pub fn rest(&mut self) -> Vec<String> {
         self.end(None)
     }

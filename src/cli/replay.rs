@@ -1,7 +1,5 @@
-//! `raft-tui replay`: looks at a recording, on the dashboard, line by line, or at one moment.
-//!
-//! Kept true: nothing is changed, neither the file nor a cluster.
-//! Not here: recordings (`recording/`), the way through them (`tui/replay.rs`).
+//! `raft-tui replay` shows a recording in the dashboard, as a list of events, or at one point in
+//! time.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
@@ -24,7 +22,7 @@ use crate::tui::seek::Seek;
 use crate::util::text::sanitize_str;
 use crate::util::units::clock;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui --record demo.rtd
   raft-tui replay demo.rtd
@@ -35,7 +33,6 @@ You can also press Ctrl-R in the dashboard to save a recording.
 Exit codes: 65 the file is not a recording or is too damaged to read; 78 it was
 recorded by an incompatible release.";
 
-/// The recording, and what is wanted of it.
 #[derive(Clone, Debug, Args)]
 #[command(max_term_width = 100)]
 pub struct ReplayArguments {
@@ -66,17 +63,17 @@ pub struct ReplayArguments {
     pub look: LookArguments,
 }
 
-/// Reads a recording, and says what of it is damaged.
+/// Reads a recording, and warns if damaged parts were skipped.
 pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
     let read = Recording::open(file)?;
     if read.damaged_bytes > 0 {
-        // A closed standard error cannot be reported anywhere.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(io::stderr(), "{}: skipped {} damaged bytes", file.display(), read.damaged_bytes);
     }
     Ok(read.recording)
 }
 
-/// Reads traces, and holds them against the rules of Raft: the first line that breaks one says so.
+/// Converts traces into a recording, and marks the first safety violation in it.
 fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     let (mut traces, mut judge) = (Traces::default(), Some(TraceChecker::default()));
     let mut unjudged = None;
@@ -87,7 +84,7 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
         }
         let wrong = trace_check::each_line(&path, |number, line, is_complete| {
             match traces.line(line) {
-                // The process was killed while it wrote.
+                // Ignore a truncated last line, which a killed process leaves behind.
                 Err(_) if !is_complete && number > 1 => return Ok(None),
                 Err(why) => return Ok(Some(format!("{name}:{number}: {why}"))),
                 Ok(()) => {}
@@ -108,20 +105,20 @@ fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
         traces.broke(violation.to_string());
     }
     if let Some(why) = unjudged {
-        // A closed standard error cannot be reported anywhere.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(io::stderr(), "safety properties were not checked: {why}");
     }
     Ok(traces.recording())
 }
 
-/// A moment of a recording: a time since its start, or a timestamp as events show it (`00:01.230`).
-/// Those differ when the cluster's clock was slowed down or stopped.
+/// Parses a position in a recording: an offset from its start, or an event timestamp such as
+/// `00:01.230`. The two differ if the cluster's clock was slowed down or stopped.
 pub(super) fn moment(text: &str) -> Result<Seek, ValueError> {
     let us = values::duration(text)?;
     Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })
 }
 
-/// Goes from the start of a recording to a [`moment`], and warns if the recording ends before it.
+/// Seeks from the start of a recording to `at`, and warns if the recording ends earlier.
 pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     let (length_ms, last_us) = (replay.position().last_ms - replay.position().first_ms, replay.position().last_us);
     if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
@@ -133,7 +130,6 @@ pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
     replay.seek(at);
 }
 
-/// Shows it.
 pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let recording = match &arguments.file {
         Some(file) => open(file)?,

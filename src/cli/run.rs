@@ -1,7 +1,6 @@
-//! How a session is shown: the flags of it, and a session's incarnation from its start to its end.
+//! Runs a session in the dashboard or in plain mode, and defines the flags for both.
 //!
-//! Kept true: what a session leaves behind does not keep the program; the log tells where a session that failed did.
-//! Not here: which cluster it is (`mod.rs`, `attach.rs`), the window (`tui/`), sentences (`plain.rs`).
+//! Tasks that outlive the session do not delay the exit. The log file is kept if the session fails.
 
 use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
@@ -24,12 +23,12 @@ use crate::tui::theme::Depth;
 use crate::tui::{self, TuiOptions};
 use crate::util::text::sanitize_str;
 
-/// How long nodes get to close their stores when the console was closed.
+/// How long nodes may take to close their stores after the user quits.
 const CLOSING: Duration = Duration::from_secs(6);
-/// The same when a signal ended it or the terminal is gone.
+/// How long nodes may take to close their stores after a signal or the loss of the terminal.
 const CLOSING_IN_A_HURRY: Duration = Duration::from_millis(600);
 
-/// How the dashboard looks.
+/// The flags for the appearance of the dashboard.
 #[derive(Clone, Debug, Args)]
 pub struct LookArguments {
     /// Color theme: a name from `raft-tui theme list`, a TOML file, or `auto` to match the terminal background
@@ -64,13 +63,12 @@ pub struct LookArguments {
     #[arg(long)]
     pub clipboard: bool,
 
-    /// Which key does what.
     #[arg(skip)]
     pub keymap: Keymap,
 }
 
 impl LookArguments {
-    /// The screen as it is wanted.
+    /// Converts the flags into dashboard options.
     #[must_use]
     pub fn screen(&self) -> TuiOptions {
         let depth = match self.color {
@@ -95,7 +93,7 @@ impl LookArguments {
     }
 }
 
-/// How a session is shown, and where the log of it goes.
+/// The flags that choose the front end and configure logging.
 #[derive(Clone, Debug, Args)]
 pub struct ShowArguments {
     /// Print lines instead of drawing a screen, and read commands from standard input [default without a terminal]
@@ -117,13 +115,13 @@ pub struct ShowArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["plain", "json"])]
     pub record: Option<PathBuf>,
 
-    /// What `--present` shows.
+    /// The scenes selected with `--present`.
     #[arg(skip)]
     pub scenes: Vec<Scene>,
-    /// Where its notes go.
+    /// The file for speaker notes.
     #[arg(skip)]
     pub notes: Option<PathBuf>,
-    /// What `attach` knows of the cluster.
+    /// Details about the cluster, set by `raft-tui attach`.
     #[arg(skip)]
     pub attachment: tui::attachment::Attachment,
 
@@ -148,7 +146,7 @@ pub enum NodeLayout {
     Table,
 }
 
-/// How many colours to use.
+/// The color depth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Color {
     /// Detect from the terminal.
@@ -166,7 +164,7 @@ pub enum Color {
 }
 
 impl ShowArguments {
-    /// How the screen is wanted.
+    /// Converts the flags into dashboard options.
     pub(super) fn screen(&self) -> TuiOptions {
         let mut look = self.look.screen();
         if self.attachment.is_production && look.theme == tui::current_theme::AUTO {
@@ -184,7 +182,8 @@ impl ShowArguments {
         }
     }
 
-    /// The dashboard's options, or `None` if lines are printed instead. Refuses flags that would be ignored.
+    /// The dashboard's options, or `None` if lines are printed instead. Refuses flags that would be
+    /// ignored.
     fn dashboard(&self) -> anyhow::Result<Option<TuiOptions>> {
         let term = std::env::var("TERM").ok();
         if !self.plain && !self.json && io::stdout().is_terminal() {
@@ -207,7 +206,8 @@ impl ShowArguments {
         }
     }
 
-    /// Starts a session, of a cluster in `data_dir` if there is one, and serves it until it ends; `finish` is asked what went wrong besides.
+    /// Starts a session and runs the front end until it exits. `data_dir` determines the default
+    /// log file. `finish` runs afterwards, and may report another error.
     pub fn run(
         &self,
         data_dir: Option<&Path>,
@@ -222,7 +222,7 @@ impl ShowArguments {
         )
     }
 
-    /// The same with another way to serve the dashboard.
+    /// Like [`Self::run`], but calls `show` to run the dashboard.
     pub(super) fn run_with(
         &self,
         data_dir: Option<&Path>,
@@ -243,7 +243,7 @@ impl ShowArguments {
             };
             if let Err(error) = telemetry.open(&log_file) {
                 drop(session);
-                // A temporary data folder is removed at the end of the cluster.
+                // Wait for the cluster to stop, so that its temporary data directory is removed.
                 let _ = tokio::time::timeout(CLOSING, guard.ended()).await;
                 return Err(error.into());
             }
@@ -253,7 +253,7 @@ impl ShowArguments {
             }
             let form = if self.json { lines::Form::Json } else { lines::Form::for_people() };
             let went = print_lines(session, form, end).await;
-            // The cluster has been told to end, and was waited for as long as this way of ending allows.
+            // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
             let trouble = tokio::time::timeout(LEFTOVERS, guard.ended()).await.ok().flatten();
             anyhow::Ok(match trouble {
                 Some(trouble) if matches!(went, Exit::Fine | Exit::Failed) => Exit::of_trouble(trouble),
@@ -270,7 +270,7 @@ impl ShowArguments {
     }
 }
 
-/// Runs the commands on standard input. If the reader leaves before they end, that is a failure.
+/// Runs the commands on standard input. Fails if standard output is closed before they finish.
 async fn print_lines(session: Session, form: lines::Form, end: impl Future<Output = ()>) -> Exit {
     let mut is_abandoned = false;
     let end = async {
@@ -284,14 +284,14 @@ async fn print_lines(session: Session, form: lines::Form, end: impl Future<Outpu
     if is_abandoned && exit == Exit::Fine { Exit::Io } else { exit }
 }
 
-/// Opens the console, and stops the cluster when it is closed.
+/// Runs the dashboard, and then waits for the cluster to stop.
 pub(super) async fn show(
     options: TuiOptions,
     session: Session,
     guard: Guard,
 ) -> anyhow::Result<(tui::ExitReason, Exit)> {
     let ended = tui::run(session, options).await?;
-    // The session is gone with the console, so the cluster is stopping. A signal leaves it less time.
+    // The dashboard has dropped the session, so the cluster is already stopping.
     let patience = if ended == tui::ExitReason::Quit { CLOSING } else { CLOSING_IN_A_HURRY };
     let trouble = tokio::time::timeout(patience, guard.ended()).await.ok().flatten();
     Ok((ended, trouble.map_or(Exit::Fine, Exit::of_trouble)))

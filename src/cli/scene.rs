@@ -1,6 +1,4 @@
-//! `raft-tui scene`: the scenes of `raft-tui --present`, and whether they work.
-//!
-//! Not here: what a scene does (`drill/scene/`), how it looks (`tui/view/stage.rs`).
+//! `raft-tui scene` lists, prints, renders and checks the scenes of `raft-tui --present`.
 
 use std::io::{IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
@@ -24,7 +22,7 @@ use crate::tui::theme::{Depth, Theme};
 use crate::util::text::{nearest, sanitize_str};
 use crate::util::units::counted;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui --present                       all scenes, one after another
   raft-tui --present lose-leader heal
@@ -34,12 +32,11 @@ pub const EXAMPLE: &str = "Examples:
 
 Exit codes: 0 success; 1 a scene got stuck; 64 unknown scene; 78 invalid file.";
 
-/// Empties a terminal, and goes to its first cell.
+/// The escape sequence that clears the terminal and moves the cursor home.
 const CLEAR: &str = "\x1b[2J\x1b[H";
-/// How often the notes are looked at.
+/// How often the notes file is checked for changes.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// What to do with scenes.
 #[derive(Clone, Debug, Args)]
 pub struct SceneArguments {
     #[command(subcommand)]
@@ -92,8 +89,8 @@ fn parse(path: &Path, text: &str) -> Result<Scene, ConfigError> {
     file::parse(text).map_err(|error| with_line(path, text, error, catalog::SCENES))
 }
 
-/// The scenes with these names, or in these files; all that there are for none. A scene that goes on from another one brings
-/// that along.
+/// Loads scenes by name or path, or all built-in scenes if the list is empty. If a built-in scene
+/// continues the previous one, both are loaded.
 pub fn find(wanted: &[String]) -> anyhow::Result<Vec<Scene>> {
     let built_in = |(name, text): &(&str, &str)| parse(Path::new(name), text);
     if wanted.is_empty() {
@@ -124,7 +121,6 @@ pub fn find(wanted: &[String]) -> anyhow::Result<Vec<Scene>> {
     Ok(found)
 }
 
-/// Carries it out.
 pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.action {
         SceneAction::List => {
@@ -167,12 +163,12 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     Ok(Exit::Fine)
 }
 
-/// Prints a file whenever it changes, on a terminal in place of what was there; ends with the program, or when the file is gone.
+/// Prints a file whenever it changes, until the file is removed or the output is closed.
 fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut shown = None;
     while !super::stdio::is_reader_gone() {
         let text = text_of(file)?;
-        // It is written in one piece; in between it is empty.
+        // The file is briefly empty while it is being rewritten.
         if !text.is_empty() && shown.as_ref() != Some(&text) {
             let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
             let lines: Vec<_> = text.lines().map(crate::util::text::safe).collect();
@@ -185,7 +181,7 @@ fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Plays all of them on one simulated cluster; an error in the result says where they got stuck.
+/// Plays the scenes on one simulated cluster. The inner error identifies a step that got stuck.
 pub fn play(scenes: &Arc<Vec<Scene>>, seed: u64) -> anyhow::Result<Result<(), crate::drill::scene::rehearsal::Stuck>> {
     simulate(seed, async |session| rehearse(session, Arc::clone(scenes)).await.map(drop))
 }

@@ -1,14 +1,14 @@
-//! What every subcommand needs in order to stop: signals, and a limit for unfinished tasks.
+//! Handles termination signals for the subcommands.
 
 use std::io::{self};
 use std::time::Duration;
 
 use crate::util::signals::{self, Signals};
 
-/// How long the rest of the program may take after the session has ended: a node that hangs, a read of standard input.
+/// How long the runtime waits at exit for unfinished tasks, such as a read of standard input.
 pub(super) const LEFTOVERS: Duration = Duration::from_millis(50);
 
-/// Ready when a signal asks the program to end.
+/// Returns a future that completes on the next termination signal.
 pub(super) fn end_signal() -> io::Result<impl Future<Output = ()>> {
     let mut signals = Signals::listen(signals::TERMINATION_SIGNALS)?;
     Ok(async move {

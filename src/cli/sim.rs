@@ -1,7 +1,7 @@
-//! `raft-tui sim`: many simulated clusters, judged after every event.
+//! `raft-tui sim` runs simulated clusters and checks their safety after every event.
 //!
-//! Kept true: what is printed replays; standard output has results, standard error progress; a violation ends with 70.
-//! Not here: what happens in a run (`sim/`), what is right (`check/`).
+//! Results go to standard output, and progress to standard error. A violation is printed with the
+//! command that reproduces it, and causes exit code 70.
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -25,24 +25,24 @@ use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::util::text::nearest;
 
-/// A batch of so many seeds must have met every situation at least once.
+/// A batch with at least this many seeds must hit every coverage point.
 const SEEDS_FOR_ALL_MARKS: u64 = 2_000;
 
-/// Runs that shrinking may take.
+/// The maximum number of runs for shrinking one seed.
 const SHRINKING_RUNS: u64 = 600;
 
-/// How long a broken variant may stay unfound.
+/// How long to search for a seed that detects a mutant.
 #[cfg(feature = "mutants")]
 const MUTANT_TIME: Duration = Duration::from_mins(5);
 
-/// Faults that a shrunk seed may keep, at the median of all that were shrunk.
+/// The limit for the median number of faults that remain after shrinking.
 #[cfg(feature = "mutants")]
 const FAULTS_LEFT: usize = 15;
 
 /// How often the progress is shown.
 const PROGRESS: Duration = Duration::from_millis(200);
 
-/// Which faults.
+/// The kinds of faults to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ProfileName {
     /// No faults
@@ -69,10 +69,6 @@ impl From<ProfileName> for Profile {
     }
 }
 
-/// Run simulated clusters in virtual time, with every fault, and judge them after every event.
-///
-/// A seed fixes everything that happens. A seed that breaks a rule is told with the evidence and the command that
-/// replays it; the exit code is 70 then.
 #[derive(Clone, Debug, Args)]
 pub struct SimArguments {
     /// The first seed
@@ -132,7 +128,6 @@ pub struct SimArguments {
     #[arg(long, value_name = "TIME", value_parser = super::headless::time, requires = "replay")]
     pub at: Option<Duration>,
 
-    /// How --screen looks.
     #[command(flatten)]
     pub look: LookArguments,
 
@@ -165,7 +160,7 @@ fn variant(text: &str) -> Result<String, String> {
     Err(format!("unknown mutant: {meant}"))
 }
 
-/// A number of a list that may have blanks.
+/// Parses a list item as a number, ignoring surrounding whitespace.
 fn number(text: &str) -> Result<usize, std::num::ParseIntError> {
     text.trim().parse()
 }
@@ -175,7 +170,8 @@ impl SimArguments {
         self.profile.unwrap_or(ProfileName::Everything)
     }
 
-    /// What the seed does by itself, if that is wanted on the screen.
+    /// Returns the plan for random faults and clients with `--screen`, or `None` if no flag asks
+    /// for them.
     pub(super) fn drawn(&self) -> Option<SeedPlan> {
         let limits = self.limits();
         let is_wanted = self.profile.is_some() || limits != Limits { nodes: limits.nodes, ..Limits::default() };
@@ -192,7 +188,7 @@ impl SimArguments {
         }
     }
 
-    /// The command that runs `seed` again within `limits`.
+    /// Returns the command line that reproduces a run.
     fn replay(&self, seed: u64, limits: &Limits) -> String {
         let profile = self.profile().to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
         let mut words = vec![format!("raft-tui sim --seed {seed} --profile {profile}")];
@@ -207,14 +203,14 @@ impl SimArguments {
     }
 }
 
-/// Runs it all; results go to `out`, progress to `err` if that is a terminal.
+/// Runs the simulations. Results go to `out`, and progress to `err` if it is a terminal.
 pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn Write) -> anyhow::Result<Exit> {
     let watched = arguments.trace.is_some() || arguments.history.is_some();
     let variants = arguments.mutants.as_deref();
     if watched && (arguments.seeds > 1 || arguments.shrink || variants.is_some_and(|names| names.len() != 1)) {
         let why =
             "--trace and --history record one run: use --seed without --seeds or --shrink, and at most one mutant";
-        // Nobody is left to tell when standard error is closed.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(err, "raft-tui: {why}");
         return Ok(Exit::Usage);
     }
@@ -222,7 +218,7 @@ pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn
         let _ = writeln!(err, "raft-tui: --trace-messages needs a file: add --trace FILE");
         return Ok(Exit::Usage);
     }
-    // A panic of a node is a finding and told as one.
+    // Silence the panic hook, because the simulator reports a node's panic as a violation.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     let done = match variants {
@@ -237,7 +233,7 @@ pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn
     done
 }
 
-/// A file of lines. The first error is kept, later lines are not written.
+/// A line writer that stops at the first error and reports it at the end.
 struct Lines {
     what: &'static str,
     name: String,
@@ -264,7 +260,7 @@ impl Lines {
     }
 }
 
-/// One seed, and whatever is to be written down of it.
+/// Runs one seed, and writes its trace and history.
 fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     let started = Instant::now();
     let open = |what, path: Option<&PathBuf>| path.map(|path| Lines::create(what, path)).transpose();
@@ -323,7 +319,7 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
 #[cfg(not(feature = "mutants"))]
 pub(super) const fn choose(_name: Option<&String>) {}
 
-/// The one variant of a run that is watched.
+/// Activates the mutant with this ID, or none.
 #[cfg(feature = "mutants")]
 pub(super) fn choose(id: Option<&String>) {
     let mutant = CATALOG.iter().find(|mutant| id.is_some_and(|id| id == mutant.id));
@@ -336,7 +332,8 @@ fn museum(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write) -> 
     Ok(Exit::Usage)
 }
 
-/// The first run that breaks a property, within the time for one variant, or within `--seeds` if there are several.
+/// Returns the failing run with the lowest seed. The search is limited by `--seeds` if that is
+/// above one, and otherwise by time.
 #[cfg(feature = "mutants")]
 fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
     let started = Instant::now();
@@ -365,7 +362,7 @@ fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
     })
 }
 
-/// Runs each variant until something finds it.
+/// Runs each mutant until a check detects it.
 #[cfg(feature = "mutants")]
 fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
     use crate::util::mutants;

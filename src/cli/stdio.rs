@@ -17,7 +17,7 @@ use crate::util::text::safe;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The first error of standard output. Nothing is written after it.
+/// The first write error on standard output. Later writes are discarded.
 static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
 
 /// A standard stream whose writes never fail.
@@ -53,15 +53,15 @@ impl Write for Printer {
     }
 }
 
-/// Flushes standard output, and returns its error unless the reader simply left.
+/// Flushes standard output, and returns the first write error unless the reader closed the stream.
 pub(super) fn finish() -> io::Result<()> {
     Printer::Stdout.flush()?;
     let failure = lock(&FAILURE).take();
-    // A terminal that was closed fails with another error than a pipe.
+    // A closed terminal does not fail with `BrokenPipe`, so it needs a separate check.
     failure.filter(|error| error.kind() != io::ErrorKind::BrokenPipe && !is_reader_gone()).map_or(Ok(()), Err)
 }
 
-/// Whether standard output can no longer be written. This does not need a write to find out.
+/// Returns whether standard output is closed or has failed, without writing to it.
 pub(super) fn is_reader_gone() -> bool {
     let stdout = io::stdout();
     let mut polled = [PollFd::new(&stdout, PollFlags::OUT)];

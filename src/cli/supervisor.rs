@@ -1,5 +1,5 @@
-//! What a node needs under systemd and Kubernetes: readiness notifications, settings from the
-//! environment, and an id from the name of a pod.
+//! Support for running a node under systemd or Kubernetes: readiness notifications, settings from
+//! the environment, and node IDs from pod names.
 
 use std::io;
 use std::os::unix::net::UnixDatagram;
@@ -56,7 +56,7 @@ pub(super) fn id_map(text: &str) -> Result<Vec<(String, NodeId)>, String> {
     list_parts(text).map(pair).collect()
 }
 
-/// The id for `2`, `n2`, or the name of a pod. Pods count from 0 and nodes from 1, so `raft-1` is n2.
+/// Parses a node ID from `2`, `n2` or a pod name. Pods count from 0, so `raft-1` is n2.
 pub(super) fn own_id(text: &str, map: &[(String, NodeId)]) -> Result<NodeId, String> {
     let mapped = map.iter().rfind(|(name, _)| name == text).map(|(_, id)| *id);
     let ordinal = text.rsplit_once('-').filter(|(name, _)| !name.is_empty()).and_then(|(_, it)| it.parse::<u32>().ok());

@@ -1,13 +1,11 @@
-//! Which cluster to connect to, and with which access: from flags, environment and contexts.
+//! Resolves the target cluster and the access level from flags, environment variables and contexts.
 //!
-//! | setting | first of |
-//! | --- | --- |
-//! | addresses | on the command line; of `--context`; `RAFT_TUI_ENDPOINTS`; of `RAFT_TUI_CONTEXT`; of the context in use |
-//! | everything else | its flag; its `RAFT_TUI_*`; the context, if the addresses come from one or one is named beside them |
+//! Addresses come from the first of: the command line, `--context`, `RAFT_TUI_ENDPOINTS`,
+//! `RAFT_TUI_CONTEXT` and the current context. Any other setting comes from its flag, then its
+//! variable, and then the context, if a context is named or supplies the addresses.
 //!
-//! Kept true: equal settings lead the dashboard and every subcommand to the same cluster, with the same access; secrets come
-//! from files that only their owner can read, never from the command line.
-//! Not here: the file of contexts (`contexts.rs`), how members are found and followed (`session/hub/`).
+//! The dashboard and all subcommands share this logic. Secrets are never taken from the command
+//! line, and their files must be readable only by their owner.
 
 use std::env;
 use std::ffi::OsStr;
@@ -76,7 +74,7 @@ pub struct Masking {
     pub mask_values: Option<bool>,
 }
 
-/// Reads a value without the blanks around it: in files of variables they are easily left and not seen.
+/// A parser that first trims whitespace, which is easy to overlook in environment files.
 #[derive(Clone, Debug)]
 pub struct Trimmed<P>(pub P);
 
@@ -103,7 +101,7 @@ pub fn name(text: &str) -> Result<String, String> {
     }
 }
 
-/// What the environment says about the cluster. Empty variables count as unset.
+/// The environment variables that select a cluster. Empty variables count as unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Environment {
     /// `RAFT_TUI_ENDPOINTS`, separated by commas.
@@ -113,7 +111,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// That of this process.
+    /// Reads the variables of this process.
     #[must_use]
     pub fn here() -> Self {
         let said = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
@@ -127,30 +125,26 @@ pub(super) fn listed<'a>(endpoints: impl IntoIterator<Item = &'a str>) -> Vec<St
     endpoints.into_iter().flat_map(list_parts).map(str::to_owned).collect()
 }
 
-/// The cluster that all settings together name.
+/// The cluster that a command will connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterTarget {
-    /// Its settings, as in a context.
+    /// The settings, merged from flags, variables and the context.
     pub cluster: ClusterContext,
-    /// The context that some of them come from.
+    /// The name of the context that was used, if any.
     pub context: Option<String>,
 }
 
 /// Which token of a file to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenChoice {
-    /// The weakest that grants this access.
+    /// The token with the lowest access level that is at least this level.
     For(Access),
-    /// The strongest.
+    /// The token with the highest access level.
     Best,
 }
 
 impl ConnectArgs {
-    /// Finds the cluster, from the addresses on the command line, if any, and everything else.
-    ///
-    /// # Errors
-    ///
-    /// When no cluster is named, or a setting is missing or invalid.
+    /// Resolves the target cluster. `endpoints` are the addresses from the command line, if any.
     pub fn find(&self, endpoints: &[String], environment: &Environment) -> anyhow::Result<ClusterTarget> {
         let mut endpoints = listed(endpoints.iter().map(String::as_str));
         let mut name = self.context.as_ref();
@@ -159,7 +153,7 @@ impl ConnectArgs {
         }
         if endpoints.is_empty() && name.is_none() {
             endpoints.clone_from(&environment.endpoints);
-            // A context beside the addresses supplies the rest.
+            // If both variables are set, the context supplies everything except the addresses.
             name = environment.context.as_ref();
         }
         let mut found = ClusterTarget { cluster: ClusterContext::default(), context: None };
@@ -194,25 +188,25 @@ impl ConnectArgs {
 }
 
 impl ClusterTarget {
-    /// Whether its members run another engine.
+    /// Returns whether the cluster runs an engine other than raft-tui's.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.engine().is_some()
     }
 
-    /// The engine of its members; `None` for raft-tui nodes.
+    /// Returns the cluster's engine, or `None` for raft-tui nodes.
     pub(super) fn engine(&self) -> Option<EngineKind> {
         Some(engine_args::parse_endpoints(&self.cluster.endpoints).ok()??.0.engine)
     }
 
-    /// `lab:N`: the number of nodes of a new cluster in this process.
+    /// Returns `N` if the endpoint is `lab:N`, which stands for a new in-process cluster.
     #[must_use]
     pub fn lab(&self) -> Option<u64> {
         let [one] = self.cluster.endpoints.as_slice() else { return None };
         one.strip_prefix("lab:")?.parse().ok()
     }
 
-    /// The flags that name it.
+    /// Returns the command-line flags that connect to this cluster.
     pub(super) fn arguments(&self) -> Vec<String> {
         let ClusterContext { endpoints, token_file, tls_ca, .. } = &self.cluster;
         let path = |path: &Option<PathBuf>| Some(std::path::absolute(path.as_ref()?).ok()?.display().to_string());
@@ -225,7 +219,8 @@ impl ClusterTarget {
         set.flat_map(|(flag, value)| [Some(flag.to_owned()), value]).flatten().collect()
     }
 
-    /// The access to another engine. It has no tokens, so anything but watching needs an explicit `--access`.
+    /// Returns the access level for another engine. No raft-tui token limits the access there, so
+    /// changes require an explicit `--access`.
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
         let granted = self.cluster.access.map_or(Access::Viewer, Access::from);
         match choice {
@@ -242,11 +237,7 @@ impl ClusterTarget {
         }
     }
 
-    /// How to attach to it.
-    ///
-    /// # Errors
-    ///
-    /// When a file is invalid, or no token grants the access.
+    /// Builds the settings for attaching. Fails if a file is invalid or no token grants the access.
     pub fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
         let ClusterContext { endpoints, token_file, tls_ca, access: most, name, .. } = &self.cluster;
         if let Some((scheme, addresses)) = engine_args::parse_endpoints(endpoints)? {

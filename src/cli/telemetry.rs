@@ -1,10 +1,8 @@
-//! The log file, and what happens at a panic.
+//! The log file and the panic hook.
 //!
-//! The screen belongs to the window, so nothing is ever logged to it: `tracing` events (and fjall's, which speak through
-//! `log`) go to one file, through a thread of their own that drops lines rather than make a node wait.
-//!
-//! Kept true: a line of the log is one event, and holds nothing that a terminal would obey; logging never blocks.
-//! Not here: what the console shows of events (`model/narrate.rs`).
+//! The dashboard owns the terminal, so all `tracing` and `log` events go to a file. A background
+//! thread writes them, and lines are dropped rather than blocking a node. Each event is one line
+//! without terminal control characters.
 
 use std::fmt::{self, Write as _};
 use std::fs::{File, OpenOptions};
@@ -31,13 +29,13 @@ use crate::storage::fjall::worker_failure;
 use crate::util::durable;
 use crate::util::text::{is_safe, sanitize_str};
 
-/// What is logged when nothing is said.
+/// The default value of `--log-level`.
 pub const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
 
-/// Lines that wait for the disk; later ones are dropped and counted.
+/// The capacity of the log queue, in lines. Further lines are dropped and counted.
 const LINES_WAITING: usize = 16_384;
 
-/// Why there is no log.
+/// An error while setting up logging.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
     /// The file cannot be opened.
@@ -47,23 +45,23 @@ pub enum TelemetryError {
         #[source]
         source: io::Error,
     },
-    /// The level is none.
+    /// The log level is invalid.
     #[error(
         "`{text}` is not a log level; write error, warn, info, debug or trace, or a list such as info,raft_tui::node=debug"
     )]
     Level {
-        /// What was written, safe to print.
+        /// The sanitized input.
         text: String,
     },
-    /// Something else listens to `tracing` already.
+    /// A `tracing` subscriber is already installed.
     #[error("logging was started twice")]
     Twice,
 }
 
-/// Bytes that may wait for the file to be opened.
+/// The maximum number of bytes that are buffered before the log file is opened.
 const BYTES_WAITING: usize = 1 << 20;
 
-/// Where lines go: memory until the file is known to be ours to write.
+/// The destination of log lines, which is a buffer until the log file is opened.
 #[derive(Debug)]
 enum Sink {
     Waiting(Vec<u8>),
@@ -73,15 +71,14 @@ enum Sink {
 /// The default log in a data directory is rotated at this size, and this many older files are kept.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const FILES_KEPT: u32 = 3;
-/// The name of that log.
+/// The name of the default log file in a data directory.
 const DEFAULT_NAME: &str = "raft-tui.log";
 
-/// An open log file.
 #[derive(Debug)]
 struct LogFile {
     file: File,
     bytes: u64,
-    /// Its path, if raft-tui rotates it. A file with another name is left to logrotate.
+    /// The path, if raft-tui rotates this file. Files with custom names are left to logrotate.
     rotated: Option<PathBuf>,
 }
 
@@ -93,7 +90,8 @@ impl LogFile {
 
     fn write_line(&mut self, line: &[u8]) -> io::Result<usize> {
         if let Some(path) = self.rotated.as_ref().filter(|_| self.bytes + line.len() as u64 > FILE_BYTES_MAX) {
-            // If this fails, logging continues in the open file, and the next attempt follows after as many bytes.
+            // If rotation fails, keep the current file and try again after another `FILE_BYTES_MAX`
+            // bytes.
             if let Ok(file) = durable::rotate(path, FILES_KEPT) {
                 self.file = file;
             }
@@ -109,7 +107,7 @@ struct Shared(Arc<Mutex<Sink>>);
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Sink> {
-        // A sink is whole after each of its changes.
+        // Poisoning can be ignored, because no update leaves the sink inconsistent.
         crate::util::sync::lock(&self.0)
     }
 }
@@ -131,7 +129,7 @@ impl io::Write for Shared {
     }
 }
 
-/// The running log; closing or dropping it writes what still waits.
+/// A handle to the logger. Closing or dropping the handle flushes the queued lines.
 #[derive(Debug)]
 pub struct Telemetry {
     sink: Shared,
@@ -140,7 +138,8 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Logs what `level` lets through, for the rest of the process; to memory until [`Telemetry::open`].
+    /// Installs the global logger. Lines are buffered in memory until [`Telemetry::open`] is
+    /// called.
     pub fn start(level: &Targets) -> Result<Self, TelemetryError> {
         let sink = Shared(Arc::new(Mutex::new(Sink::Waiting(Vec::new()))));
         let (writer, guard) = NonBlockingBuilder::default()
@@ -155,15 +154,16 @@ impl Telemetry {
         Ok(Self { sink, errors, guard })
     }
 
-    /// From now on everything, and what waited, goes to the end of `file`. Later than the start, because a data folder
-    /// must have been found to be ours before a log is put into it.
+    /// Appends the buffered lines and all later lines to `file`. This is a separate step because a
+    /// data directory must be validated before a log is created in it.
     pub fn open(&self, file: &Path) -> Result<(), TelemetryError> {
         let failed = |source| TelemetryError::Open { path: file.to_owned(), source };
-        // Values of clients may be in it: nobody else's to read.
+        // The log may contain client values, so only its owner may read it.
         let mut options = OpenOptions::new();
         options.create(true).append(true).mode(0o600);
         if file == default_file(None) {
-            // Its name can be guessed, and others may write to the folder: a link there is not ours.
+            // Do not follow symbolic links, because the name is predictable and the directory is
+            // shared.
             options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
             sweep(&durable::temp_dir());
         }
@@ -182,13 +182,13 @@ impl Telemetry {
         Ok(())
     }
 
-    /// Writes what still waits. When all went well, a temporary log is removed: there is nothing to look up.
+    /// Flushes the log. After a successful run, the temporary log file is removed.
     pub fn close(self, all_went_well: bool) {
         let Self { sink, guard, .. } = self;
         drop(guard);
         let is_open = matches!(&*sink.lock(), Sink::File(_));
         if is_open && all_went_well {
-            // Where another file was chosen, there is none of this name.
+            // The temporary file does not exist if another log file was used.
             let _ = std::fs::remove_file(default_file(None));
         }
     }
@@ -205,11 +205,11 @@ pub(super) fn is_stderr(file: &Path) -> bool {
     crate::util::input::is_stdio(file) || file == Path::new("/dev/stderr")
 }
 
-/// What `--log-level` lets through: `info`, or `warn,raft_tui::node=debug`.
+/// Parses a log filter such as `info` or `warn,raft_tui::node=debug`.
 pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
     let wrong = || TelemetryError::Level { text: sanitize_str(text) };
     let text = text.replace(' ', "");
-    // A lone word that is no level would be taken for a target and let everything of it through.
+    // Reject unknown words, which `Targets` would treat as module names to log in full.
     let is_level = |part: &str| !part.is_empty() && part.parse::<tracing_subscriber::filter::LevelFilter>().is_ok();
     let is_meant = |part: &str| part.contains('=') || is_level(part);
     if !text.split(',').all(is_meant) {
@@ -218,8 +218,7 @@ pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
     text.parse().map_err(|_| wrong())
 }
 
-/// Where the log goes when nothing is said: `raft-tui.log` in the data folder, or a file of this process among the
-/// temporary ones.
+/// Returns the default log path: `raft-tui.log` in the data directory, or else a temporary file.
 #[must_use]
 pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
@@ -228,7 +227,7 @@ pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     }
 }
 
-/// `raft-tui-PID.log`, or `raft-tui-PID-UID.log` if another user's process has left a log with that id.
+/// Returns the path `raft-tui-PID.log`, or `raft-tui-PID-UID.log` if another user owns the former.
 fn temporary_file(directory: &Path, uid: u32) -> PathBuf {
     let pid = std::process::id();
     let path = directory.join(format!("raft-tui-{pid}.log"));
@@ -242,10 +241,10 @@ fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
     stem.strip_suffix(&format!("-{uid}")).unwrap_or(stem).parse().ok()
 }
 
-/// How long the temporary log of a program that ended badly is there to be read.
+/// How long the temporary log of a failed run is kept.
 const KEPT: Duration = Duration::from_hours(24);
 
-/// Removes the temporary logs that nobody has read in time: of programs of this user that run no more.
+/// Removes this user's old temporary logs whose processes have exited.
 pub fn sweep(folder: &Path) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name();
@@ -256,15 +255,16 @@ pub fn sweep(folder: &Path) {
             meta.is_file() && meta.uid() == geteuid().as_raw() && age > Some(KEPT)
         });
         if is_old && test_kill_process(id).is_err() {
-            // What cannot be removed is no trouble of this program.
+            // Cleanup is best-effort.
             let _ = std::fs::remove_file(entry.path());
         }
     }
 }
 
-/// Tells of panics. One on this thread, which must be the thread of the window, ends the program: `restore` is called,
-/// then a sentence with the name of the log file goes to standard error. One elsewhere is logged only: a node that
-/// panics halts, and the others go on.
+/// Installs a hook that logs panics. Must be called on the dashboard's thread.
+///
+/// A panic on that thread also calls `restore`, and prints the log path to standard error. A panic
+/// on another thread is only logged, because it halts just one node.
 pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 'static) {
     let window = std::thread::current().id();
     std::panic::set_hook(Box::new(move |panic| {
@@ -274,7 +274,7 @@ pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 
         tracing::error!(%place, %trace, "panic: {what}");
         if std::thread::current().id() == window {
             restore();
-            // There is nobody left to tell when standard error is gone as well.
+            // A failure to write to standard error cannot be reported.
             let _ = writeln!(
                 io::stderr(),
                 "raft-tui crashed because of a bug: {what}\n  at {place}\n  details are in {}",
@@ -284,7 +284,7 @@ pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 
     }));
 }
 
-/// `2026-11-22T16:00:00.000000Z  INFO raft_tui::node: sentence key=value`
+/// Formats an event as one sanitized line: `TIME LEVEL target: message key=value`.
 struct OneSafeLine;
 
 impl<S, N> FormatEvent<S, N> for OneSafeLine
@@ -296,14 +296,14 @@ where
         SystemTime.format_time(&mut out)?;
         let mut fields = Fields::default();
         event.record(&mut fields);
-        // Events of the `log` crate carry where they come from in fields.
+        // Events from the `log` crate have their target in a field.
         let metadata = event.metadata();
         let target = fields.log_target.as_deref().unwrap_or_else(|| metadata.target());
         writeln!(out, " {:>5} {}: {}{}", metadata.level(), safe(target), fields.message, fields.others)
     }
 }
 
-/// Passes the errors that fjall only logs on to the store.
+/// Forwards fjall's background errors to the store, because fjall only logs them.
 struct DatabaseErrors;
 
 impl<S: Subscriber> Layer<S> for DatabaseErrors {
@@ -316,7 +316,7 @@ impl<S: Subscriber> Layer<S> for DatabaseErrors {
     }
 }
 
-/// Stack traces have lines; everything else that a terminal would obey is written out.
+/// Joins multiple lines with ` | `, and escapes terminal control characters.
 fn safe(text: &str) -> String {
     text.split('\n')
         .map(|line| if is_safe(line) { line.to_owned() } else { sanitize_str(line) })

@@ -1,6 +1,4 @@
-//! `raft-tui theme`: the colour themes that there are, and what is wrong with one's own.
-//!
-//! Not here: how themes are read (`tui/theme/`).
+//! `raft-tui theme` lists, prints, previews and checks color themes.
 
 use std::io::Write;
 use std::path::Path;
@@ -13,7 +11,7 @@ use crate::tui::theme::lint::lint;
 use crate::tui::theme::preview::preview;
 use crate::tui::theme::{self, BUILT_IN, Depth, Theme};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui theme preview nord
   raft-tui --theme nord
@@ -22,7 +20,6 @@ pub const EXAMPLE: &str = "Examples:
 
 Colors under [palette] override the parent theme's colors of the same name.";
 
-/// What to do with themes.
 #[derive(Clone, Debug, Args)]
 pub struct ThemeArguments {
     #[command(subcommand)]
@@ -54,7 +51,6 @@ enum ThemeAction {
     },
 }
 
-/// Carries it out.
 pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let folders = theme::usual_folders(|name| std::env::var(name).ok());
     let folders: Vec<&Path> = folders.iter().map(AsRef::as_ref).collect();

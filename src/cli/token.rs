@@ -1,7 +1,6 @@
-//! `raft-tui token`: a new token, printed or added to a file.
+//! `raft-tui token` generates an access token.
 //!
-//! Kept true: the secret goes only to standard output or into a file that nobody but its owner can read.
-//! Not here: what a token file is (`server/control/tokens.rs`), what access allows (`model/policy.rs`).
+//! The token goes only to standard output, or to a file that only its owner can read.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -13,14 +12,13 @@ use super::contexts::AccessArg;
 use super::target::name;
 use crate::server::control::tokens::{Holder, Token, Tokens};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui token chaos ann --file cluster.token
   (umask 077; raft-tui token viewer probe > probe.token)
 
 Give the file to nodes with --token-file. A console needs only its own line.";
 
-/// The token to make.
 #[derive(Clone, Debug, Args)]
 pub struct TokenArguments {
     /// Access level to grant
@@ -37,7 +35,6 @@ pub struct TokenArguments {
     pub file: Option<PathBuf>,
 }
 
-/// Makes the token.
 pub fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let holder = Holder { access: arguments.access.into(), name: arguments.name.clone(), token: Token::random() };
     match arguments.file.as_ref().filter(|file| !crate::util::output::is_stdout(file)) {

@@ -9,8 +9,8 @@ use toml_edit::{DocumentMut, Item, TableLike};
 
 use crate::util::{durable, input, output};
 
-/// Excludes other editors until the result is dropped. The directory is locked, because an edit
-/// replaces the file.
+/// Takes an exclusive lock until the returned file is dropped. The lock is on the directory,
+/// because an edit replaces the file.
 pub(super) fn lock(path: &Path) -> io::Result<File> {
     let target = durable::link_target(path);
     durable::create_dir_all(durable::parent(&target))?;
@@ -40,7 +40,8 @@ pub(super) fn update(path: &Path, old: &str, new: &str) -> anyhow::Result<()> {
     Ok(std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))?)
 }
 
-/// Returns the comments that stood above removed keys, such as the heading of the file.
+/// Applies the changes from `old` to `new` to a table. Returns the comments above removed keys,
+/// which may include the heading of the file.
 fn apply(table: &mut dyn TableLike, old: &dyn TableLike, new: &dyn TableLike) -> String {
     let mut orphaned = String::new();
     for (key, _) in old.iter().filter(|(key, _)| !new.contains_key(key)) {
@@ -70,7 +71,7 @@ fn apply(table: &mut dyn TableLike, old: &dyn TableLike, new: &dyn TableLike) ->
     orphaned
 }
 
-/// A copy without its position in the other document, so that it is written after its siblings.
+/// Copies an item without its document position, so that the copy is written after its siblings.
 fn unplaced(item: &Item) -> Item {
     let Item::Table(table) = item else { return item.clone() };
     let mut copy: toml_edit::Table = table.iter().map(|(key, item)| (key, unplaced(item))).collect();

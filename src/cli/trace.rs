@@ -1,8 +1,7 @@
-//! The file of `--trace`: a thread of its own writes the lines that the nodes hand over.
+//! Writes the `--trace` file on a background thread.
 //!
-//! Kept true: no node waits for the file; what was handed over before the end is in the file at the end; a start that fails
-//! leaves the file of the last run as it is.
-//! Not here: what a line says (`check/trace/`), when it is handed over (`node/tracer.rs`).
+//! Nodes never wait for the file, and all queued lines are written before the program exits. If the
+//! nodes fail to start, the trace of the previous run is left intact.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufWriter, Write};
@@ -18,13 +17,13 @@ use anyhow::Context as _;
 use crate::check::trace::TraceLine;
 use crate::node::tracer::TraceSink;
 
-/// Lines that may wait for the file.
+/// The capacity of the trace queue, in lines.
 const LINES_WAITING: usize = 1 << 16;
 
-/// How often an idle writer looks whether the end has come.
+/// How often the idle writer checks whether it should stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// How often it is looked whether the nodes have started.
+/// How often the writer checks whether the nodes have started.
 const BEGUN_EVERY: Duration = Duration::from_millis(5);
 
 /// An open trace.
@@ -37,12 +36,12 @@ pub struct TraceFile {
     name: String,
 }
 
-/// Says that there is something to trace.
+/// Signals the writer thread that the nodes have started.
 #[derive(Clone, Debug, Default)]
 pub struct Beginning(Arc<AtomicBool>);
 
 impl Beginning {
-    /// The nodes have started: the file begins anew.
+    /// Lets the writer truncate the file and start writing.
     pub fn begin(&self) {
         self.0.store(true, Ordering::Release);
     }
@@ -53,8 +52,8 @@ impl Beginning {
 }
 
 impl TraceFile {
-    /// Opens `path`. Lines wait until the [`beginning`](Self::beginning) has come, and only then is the file emptied. Lines
-    /// about messages are written only if they are wanted.
+    /// Opens `path` without truncating it. Lines are queued until [`Beginning::begin`] is called.
+    /// `messages` selects whether Raft messages are traced.
     pub fn open(path: &Path, messages: bool) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
@@ -72,32 +71,32 @@ impl TraceFile {
                     }
                     std::thread::sleep(BEGUN_EVERY);
                 }
-                // A pipe or a terminal has no length.
+                // Pipes and terminals cannot be truncated.
                 if file.metadata()?.is_file() {
                     file.set_len(0)?;
                 }
                 let mut file = BufWriter::new(file);
                 let written = write_lines(&mut file, &waiting, &done);
-                // What was lost at the very end must show too.
+                // Also record any lines that were dropped just before the end.
                 written.and_then(|()| write_all(&mut file, &sink.last_gaps())).and_then(|()| file.flush())
             }
         });
         Ok(Self { sink, done, begun, thread: thread.context("starting threads")?, name })
     }
 
-    /// Where nodes hand over their lines.
+    /// Returns the sink to which nodes send their trace lines.
     #[must_use]
     pub fn sink(&self) -> TraceSink {
         self.sink.clone()
     }
 
-    /// For whoever starts the nodes.
+    /// Returns the signal to trigger once the nodes have started.
     #[must_use]
     pub fn beginning(&self) -> Beginning {
         self.begun.clone()
     }
 
-    /// Writes what was handed over, and says whether all of it could be written.
+    /// Writes the remaining lines, and returns any write error.
     pub fn finish(self) -> anyhow::Result<()> {
         self.done.store(true, Ordering::Release);
         let ended = self.thread.join().unwrap_or_else(|_| Err(io::Error::other("the writer thread failed")));
@@ -111,7 +110,7 @@ fn write_lines(file: &mut impl Write, waiting: &Receiver<TraceLine>, done: &Atom
         match waiting.recv_timeout(LOOK_EVERY) {
             Ok(line) => {
                 write_all(file, &[line])?;
-                // Bounded, so that a node which is never quiet cannot keep the program from its end.
+                // Limit the batch, so that a busy node cannot prevent shutdown.
                 for line in waiting.try_iter().take(LINES_WAITING) {
                     write_all(file, &[line])?;
                 }

@@ -1,7 +1,6 @@
-//! `raft-tui trace check`: what nodes wrote of themselves, held against the rules of Raft.
+//! `raft-tui trace check` checks node traces against Raft's safety properties.
 //!
-//! Kept true: every line of every file is read, or the answer says why not.
-//! Not here: the rules (`check/traces.rs`), writing traces (`trace.rs`).
+//! The check passes only if every file could be read to its end.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,20 +15,17 @@ use crate::check::traces::TraceChecker;
 use crate::util::input::{self, TRACE_LINE};
 use crate::util::text::sanitize_str;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Example:
   raft-tui --processes --trace traces/run   writes traces/run.n1 and so on
   raft-tui trace check traces";
 
-/// What to do with traces.
 #[derive(Clone, Debug, Args)]
 pub struct TraceArguments {
-    /// What to do.
     #[command(subcommand)]
     pub command: TraceCommand,
 }
 
-/// The ways to use traces.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TraceCommand {
     /// Check a cluster's traces against Raft's safety properties
@@ -43,13 +39,14 @@ pub enum TraceCommand {
     },
 }
 
-/// The name without the number of the start that it ends with, and that number: `run.n1` is the first, `run.n1.2` the next.
+/// Splits a trace path into its base and its start number, which is 1 for `run.n1` and 2 for
+/// `run.n1.2`.
 fn start_of(path: &Path) -> (PathBuf, u64) {
     let number = path.extension().and_then(OsStr::to_str).and_then(|ending| ending.parse().ok());
     number.map_or_else(|| (path.to_owned(), 1), |number| (path.with_extension(""), number))
 }
 
-/// All files that are meant, each node's in the order of its starts.
+/// Expands directories into their files, and sorts each node's files by start number.
 pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for path in paths {
@@ -74,7 +71,7 @@ pub(super) fn not_a_trace(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Hands each line of a file on, with its number and whether it is complete, until `take` gives something.
+/// Calls `take` with the number, text and completeness of each line, until it returns `Some`.
 pub(super) fn each_line<T>(
     path: &Path,
     mut take: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,
@@ -100,7 +97,7 @@ pub(super) fn each_line<T>(
     Ok(None)
 }
 
-/// Reads one file. `Some`: how the program ends, because of what was found and printed.
+/// Checks one file. If there is a problem, prints it and returns the exit code.
 fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::Result<Option<Exit>> {
     let name = sanitize_str(&path.display().to_string());
     judge.begin_file();
@@ -110,7 +107,7 @@ fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::R
             writeln!(out, "{name}:{number}: {violation}")?;
             Ok(Some(Exit::Broken))
         }
-        // The process was killed while it wrote.
+        // Ignore a truncated last line, which a killed process leaves behind.
         Err(_) if !is_complete && number > 1 => Ok(None),
         Err(why) => {
             writeln!(out, "{name}:{number}: {why}")?;
@@ -119,7 +116,7 @@ fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::R
     })
 }
 
-/// Reads the traces and says what they show.
+/// Checks the traces and prints the result.
 pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let TraceCommand::Check { paths } = &arguments.command;
     let mut judge = TraceChecker::default();

@@ -30,20 +30,20 @@ pub struct Scheme {
     pub tls: bool,
 }
 
-/// The names of the environment variables that an engine's own client reads; empty where it has none.
+/// The names of the environment variables that an engine's client reads. Unused names are empty.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientVariables {
     pub endpoints: &'static str,
     pub ca: &'static str,
     pub cert: &'static str,
     pub key: &'static str,
-    /// It may hold `user:password`.
+    /// The variable with the user name, or with `user:password`.
     pub user: &'static str,
     pub password: &'static str,
     pub server_name: &'static str,
     pub token: &'static str,
     pub token_file: &'static str,
-    /// Not a variable: the file in the home directory where the client stores its token.
+    /// The path of the client's token file, relative to the home directory.
     pub token_in_home: &'static str,
     pub use_tls: &'static str,
 }
@@ -63,7 +63,7 @@ impl ClientVariables {
         use_tls: "",
     };
 
-    /// Prefixes a suggested command with the variables that send it to the watched cluster, whatever the shell has set.
+    /// Prefixes a suggested command with the variables that point it at the watched cluster.
     pub(super) fn command(&self, options: &EngineOptions, address: &str, command: &str) -> String {
         let scheme = if options.tls.is_some() { "https" } else { "http" };
         let mut words = vec![format!("{}={scheme}://{address}", self.endpoints)];
@@ -159,12 +159,12 @@ impl std::fmt::Display for Scheme {
     }
 }
 
-/// A user and a password. It has no `Debug`, so that it cannot reach a log.
+/// A user and a password. The type does not implement `Debug`, so that it cannot be logged.
 #[derive(Clone)]
 pub struct Credentials {
     pub user: String,
     pub password: String,
-    /// Where the password was read, unless it came from the environment.
+    /// The file that the password was read from, if any.
     pub password_file: Option<PathBuf>,
 }
 
@@ -173,12 +173,12 @@ pub struct Credentials {
 pub struct EngineOptions {
     /// The addresses that the user gave, as `HOST:PORT`.
     pub addresses: Vec<String>,
-    /// Addresses to try if none of those works.
+    /// The addresses to try if none of `addresses` responds.
     pub fallback_addresses: Vec<String>,
     pub tls: Option<ClientTls>,
     pub credentials: Option<Credentials>,
     pub token: Option<String>,
-    /// Where to look for a new token after a denial.
+    /// The file from which to reload the token after a request is denied.
     pub token_file: Option<PathBuf>,
     /// Lets tests record and replay all calls.
     pub interceptor: Option<Arc<dyn Interceptor>>,
@@ -192,23 +192,25 @@ pub struct EngineOptions {
     pub election_timeout: Option<Duration>,
     /// Use only `addresses`, and not those that the members advertise.
     pub no_discover: bool,
-    /// Above `Viewer`, the session can write and move the leader. With `Chaos` it also polls fast enough to prove faults.
+    /// The access level. `Operator` allows writes and leader transfers. `Chaos` also polls faster,
+    /// so that faults can be verified.
     pub access: Option<Access>,
-    /// Goes before every key that the console writes or reads.
+    /// The prefix for every key that the console writes or reads.
     pub key_prefix: String,
-    /// The engine's ids of the members that the console has started, with their numbers.
+    /// The engine's ID and the node ID of each member that the console has started.
     pub own_members: Vec<(String, NodeId)>,
 }
 
 impl EngineOptions {
-    /// The first line, if it is a single word. That keeps a file of raft-tui's own tokens from being sent to another engine.
+    /// Returns the first line of `text` if it is a single word. This check prevents a raft-tui
+    /// token file from being sent to another engine.
     #[must_use]
     pub fn parse_token(text: &str) -> Option<&str> {
         let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
         token.bytes().all(|byte| byte.is_ascii_graphic()).then_some(token)
     }
 
-    /// How often to ask a member for its position.
+    /// Returns how often to poll a member's Raft state.
     pub(super) fn poll_interval(&self) -> Duration {
         Duration::from_millis(if self.access == Some(Access::Chaos) { 200 } else { 1_000 })
     }

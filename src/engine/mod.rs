@@ -1,4 +1,5 @@
-//! The Raft implementations that a session can hold: our own nodes (`native/`), and others that are polled from outside.
+//! The Raft implementations that a session can hold: our own nodes (`native/`), and others that are
+//! polled from outside.
 
 pub mod attach;
 #[cfg(feature = "engines")]

@@ -1,4 +1,4 @@
-//! The cluster that a drill runs on: a new one, or the one that the command line names.
+//! Starts or connects to the cluster that a drill runs on.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,29 +20,30 @@ use crate::server::Timing;
 use crate::session::{FaultsLast, Guard, Session};
 use crate::util::text::sanitize_str;
 
-/// How much longer than its drill says a fault lasts in a cluster elsewhere, if the drill does not take it back.
+/// The margin added to the TTL of faults on an existing cluster. A fault expires after this extra
+/// time if the drill fails to heal it.
 const TTL_MORE: Duration = Duration::from_secs(15);
 
-/// How long a message takes between two simulated nodes, as in one data centre, in microseconds.
+/// The one-way delay between simulated nodes, typical of a single data center.
 const SIMULATED_LINK_US: u64 = 200;
 
 /// How long the members of another engine may take to start.
 const STARTS_WITHIN: Duration = Duration::from_secs(30);
 
-/// A new cluster for a drill.
+/// Returns the configuration of a new cluster for a drill.
 #[must_use]
 pub fn spec(nodes: u64, seed: u64) -> Spec {
     let timing = Timing::PROCESS;
     Spec { seed, timing, snapshot_entries: SNAPSHOT_ENTRIES, ..Spec::new(nodes).real_time() }
 }
 
-/// The same to be simulated.
+/// Adds the link delay that a simulated cluster needs.
 #[must_use]
 pub fn simulated(spec: Spec) -> Spec {
     Spec { link_delay_us: SIMULATED_LINK_US, ..spec }
 }
 
-/// Where the drills will run, for the first line of the output.
+/// Describes the cluster that the drills will run on, for the first line of output.
 pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
     if arguments.is_elsewhere() {
         let found = arguments.endpoints.find()?;
@@ -65,7 +66,7 @@ pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
     Ok(format!("running on a new cluster of {} {nodes}{hint}", arguments.nodes))
 }
 
-/// Opens a session, and returns the settings that follow from its cluster.
+/// Opens a session, and also returns the drill settings that depend on the cluster.
 pub(super) async fn open(
     drill: &Drill,
     arguments: &RunArguments,
@@ -79,7 +80,8 @@ pub(super) async fn open(
         let (session, guard, addresses) =
             arguments.local.start(arguments.nodes, arguments.endpoints.connect.engine.member_election_timeout, seed)?;
         cluster.endpoints = addresses;
-        // The drill is scaled to the members' timers, which are known once they answer.
+        // Wait for the members to report their election timeouts, which scale the drill's
+        // durations.
         let _ = tokio::time::timeout(
             STARTS_WITHIN,
             session.view.clone().wait_for(|view| view.nodes.iter().all(|node| node.run_state != RunState::Starting)),
@@ -124,7 +126,8 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
     Ok((session, guard, DrillSettings { environment, is_production, hooks, ..DrillSettings::default() }))
 }
 
-/// The variables that lead `raft-tui`, and the engine's own client, to this cluster and no other.
+/// Returns the environment variables that point `raft-tui` and the engine's client at this cluster.
+/// A value of `None` unsets the variable.
 fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: bool) -> CommandEnvironment {
     let path = |path: &Option<PathBuf>| Some(std::path::absolute(path.as_ref()?).ok()?.display().to_string());
     let mut all = vec![
@@ -149,7 +152,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
             (names.user, None),
             (names.password, None),
         ];
-        // On an attached cluster, the drill itself falls back on the inherited values.
+        // On an existing cluster, keep inherited variables, because the drill's own connection uses
+        // them too.
         all.extend(of_client.into_iter().filter(|(_, value)| value.is_some() || !is_attached));
     }
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()

@@ -1,4 +1,4 @@
-//! The hooks of a context: when a drill may use them, and `drill undo`.
+//! Checks whether a drill may run a context's hooks, and implements `drill undo`.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ fn journal(context: &str) -> anyhow::Result<PathBuf> {
     Ok(Settings::path()?.with_file_name("faults").join(format!("{context}.toml")))
 }
 
-/// The context's hooks, if the user has allowed the drill to run them.
+/// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
 pub(super) fn allowed(found: &ClusterTarget, drill: &Drill, arguments: &RunArguments) -> anyhow::Result<Hooks> {
     let Some(context) = found.context.as_ref().filter(|_| !found.cluster.hooks.is_empty()) else {
         return Ok(Hooks::default());
@@ -34,7 +34,7 @@ pub(super) fn allowed(found: &ClusterTarget, drill: &Drill, arguments: &RunArgum
             hooks::print(&call.undo)
         ),
         None if !uses_hooks(drill, &hooks) => return Ok(hooks),
-        // The drill would watch one cluster and break another.
+        // With --endpoints, the drill could watch one cluster while its hooks break another.
         None if !arguments.endpoints.endpoints.is_empty() => {
             "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
         }

@@ -1,8 +1,7 @@
-//! `raft-tui drill`: drills on a new cluster, or on one that runs elsewhere.
+//! `raft-tui drill` runs drills on a new or an existing cluster.
 //!
-//! Kept true: a cluster elsewhere is only touched when it is named on the command line, never because of the environment
-//! alone; each drill gets a session of its own, which takes its faults with it when it ends.
-//! Not here: what a drill does (`drill/`).
+//! An existing cluster is used only if the command line names it; environment variables are not
+//! enough. Each drill gets a separate session, and its faults are healed when that session ends.
 
 mod cluster;
 mod hooks;
@@ -39,7 +38,7 @@ pub use cluster::{simulated, spec};
 pub use reports::keep_report;
 use reports::write_files;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui drill run kill-leader                  on five in-process nodes
   raft-tui drill run resilience --simulated       fast, in virtual time
@@ -50,36 +49,34 @@ pub const EXAMPLE: &str = "Examples:
 
 Exit codes: 0 held; 1 broke; 6 aborted; 7 inconclusive; 70 violated; 77 refused.";
 
-/// Nodes of a new cluster, if nothing else is said.
+/// The default size of a new cluster.
 const NODES: u64 = 5;
 
-/// The reason for the audit logs if the user gives none. It does not allow hooks.
+/// The default value of `--arm`. Running hooks requires a different reason.
 const DEFAULT_REASON: &str = "raft-tui drill";
 
-/// What a suite that teaches asks.
+/// The question that a teaching suite asks before each drill.
 const PREDICT: &str = "What will happen? Which node will lead, and how many writes will fail?";
 
-/// Lines that wait to be read.
+/// The maximum number of buffered lines of terminal input.
 const LINES_MAX: usize = 16;
 
-/// Entries between two snapshots: few, so that there is one when a drill damages it, or a scene shows it.
+/// The snapshot interval for drills and scenes. It is small so that a snapshot exists by the time a
+/// drill corrupts one or a scene shows one.
 pub(super) const SNAPSHOT_ENTRIES: u64 = 100;
 
-/// How long a drill may take to end after a signal: it takes its faults back, and judges what it saw.
+/// How long a drill may take after a signal to heal its faults and compute its verdict.
 const AFTER_SIGNAL: Duration = Duration::from_mins(1);
 
-/// How long a cluster may take to end.
+/// How long to wait for the cluster to shut down.
 const CLOSING: Duration = Duration::from_secs(6);
 
-/// What to do with drills.
 #[derive(Clone, Debug, Args)]
 pub struct DrillArguments {
-    /// The subcommand.
     #[command(subcommand)]
     pub what: DrillCommand,
 }
 
-/// What can be done with drills.
 #[derive(Clone, Debug, Subcommand)]
 pub enum DrillCommand {
     /// List the built-in drills and suites
@@ -110,7 +107,6 @@ pub enum DrillCommand {
     Elections(ElectionsArguments),
 }
 
-/// Which drill, and where.
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("engine", |engine| engine.conflicts_with_all(["simulated", "endpoints", "context", "preset"])))]
 pub struct RunArguments {
@@ -170,7 +166,7 @@ pub struct RunArguments {
 }
 
 impl RunArguments {
-    /// Whether the cluster was there before, and stays.
+    /// Returns whether the command line names an existing cluster.
     const fn is_elsewhere(&self) -> bool {
         !self.endpoints.endpoints.is_empty()
             || self.endpoints.connect.context.is_some()
@@ -181,7 +177,7 @@ impl RunArguments {
         SuiteReport { command: self.again(&reports), ..SuiteReport::new(self.what.clone(), reports).cut_short(not_run) }
     }
 
-    /// The command that runs these drills again, in the same place; for one drill with its seed.
+    /// Returns the command line that repeats this run. For a single drill, it includes the seed.
     fn again(&self, drills: &[DrillReport]) -> String {
         let (connect, mut given) = (&self.endpoints.connect, ClusterContext::default());
         connect.engine.apply(connect.tls_ca.as_ref(), &mut given);
@@ -230,12 +226,13 @@ impl From<DrillVerdict> for Exit {
     }
 }
 
-/// Reads a drill; `path` is for the words of an error.
+/// Parses a drill file. `path` is only used in errors.
 pub fn parse(path: &Path, text: &str) -> Result<Drill, ConfigError> {
     file::parse(text).map_err(|error| with_line(path, text, error, catalog::DRILLS))
 }
 
-/// The same error with its line. Where a setting is wrong, one of these files has an example of it.
+/// Adds the path and line number to a parse error. The example for an invalid setting is taken from
+/// the built-in files in `known`.
 pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &[(&str, &str)]) -> ConfigError {
     let example = |name: &str| {
         let is_it = |line: &&str| line.split_once('=').is_some_and(|(known, _)| known.trim() == name);
@@ -248,7 +245,7 @@ pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &
     ConfigError::Line { path: path.to_owned(), line, why }
 }
 
-/// The text of a drill's file; one that is not there is a mistake on the command line.
+/// Reads a drill file. A missing file is reported as a usage error.
 fn text_of_file(path: &Path) -> anyhow::Result<String> {
     match text_of(path) {
         Err(ConfigError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -266,12 +263,12 @@ fn read(path: &Path) -> anyhow::Result<Drill> {
     Ok(parse(path, &text_of_file(path)?)?)
 }
 
-/// Whether somebody means a file, and no name.
+/// Returns whether an argument is a file path rather than the name of a built-in item.
 pub(super) fn is_file(what: &Path) -> bool {
     input::is_stdio(what) || what.exists() || what.extension().is_some()
 }
 
-/// A drill, a suite or a file.
+/// Loads the drills for an argument, which is a drill name, a suite name or a file path.
 fn find(what: &str) -> anyhow::Result<Vec<Drill>> {
     let built_in = |name: &str| parse(Path::new(name), catalog::text(name).unwrap_or_default());
     if let Some(suite) = catalog::suite(what) {
@@ -298,7 +295,7 @@ fn find(what: &str) -> anyhow::Result<Vec<Drill>> {
     Err(no_drill(format!("there is no drill `{}`: {meant}", sanitize_str(what))))
 }
 
-/// What is expected of a drill, behind its name.
+/// Prints the name and the hypothesis of a built-in drill.
 fn listed(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     let drill = parse(Path::new(name), catalog::text(name).unwrap_or_default())?;
     Ok(writeln!(out, "{name:<18}{}", drill.hypothesis)?)
@@ -311,7 +308,7 @@ fn show(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     if let Some(suite) = catalog::suite(name) {
         return suite.drills.iter().try_for_each(|drill| listed(drill, out));
     }
-    // Whoever names neither is told what there is.
+    // Validate the argument first, so that an unknown name gets a suggestion.
     find(name)?;
     Ok(write!(out, "{}", text_of_file(Path::new(name))?)?)
 }
@@ -325,7 +322,6 @@ fn list(out: &mut dyn Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs the subcommand.
 pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     match &arguments.what {
         DrillCommand::List => list(out)?,
@@ -335,7 +331,8 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
                 let drill = read(path)?;
                 if let Some((why, about)) = drill.impossibility() {
                     let text = text_of_file(path)?;
-                    // The same words may appear in the hypothesis or in a comment.
+                    // Prefer a quoted match, because the text may also appear in the hypothesis or
+                    // a comment.
                     let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
                     return Err(with_line(path, &text, DrillFileError::Value { at, why }, &[]).into());
                 }
@@ -353,7 +350,7 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
 fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     let drills = find(&arguments.what)?;
     if let Some(folder) = &arguments.report {
-        // Before anything moves.
+        // Check the report directory before any fault is injected.
         reports::create_directory(folder).with_context(|| format!("creating {}", folder.display()))?;
         reports::check_files(folder)?;
     }
@@ -385,13 +382,13 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
     Ok(suite.verdict.into())
 }
 
-/// Runs this on one thread, with a clock that moves on to whoever waits next when nobody has anything to do.
+/// Runs a future on one thread with a paused clock, which advances whenever all tasks are idle.
 pub(super) fn in_virtual_time<T>(running: impl Future<Output = T>) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
     Ok(runtime.context("starting virtual time")?.block_on(running))
 }
 
-/// Runs one after another; gives the names of those that were not run any more, too.
+/// Runs the drills in order. Returns their reports, and the names of the drills that were skipped.
 async fn run_each(
     drills: &[Drill],
     arguments: &RunArguments,
@@ -402,9 +399,9 @@ async fn run_each(
     let mut reports: Vec<DrillReport> = Vec::new();
     let runs: Vec<_> = drills.iter().flat_map(|drill| (0..arguments.repeat).map(move |run| (drill, run))).collect();
     let names_from = |first: usize| runs[first..].iter().map(|(drill, _)| drill.name.clone()).collect::<Vec<_>>();
-    // Its fault may still be there.
+    // An inconclusive drill that has run a step may have left its fault active.
     let is_unclear = |last: &DrillReport| last.verdict == DrillVerdict::Inconclusive && !last.steps.is_empty();
-    // What harmed somebody's cluster must not be followed by the next fault.
+    // Inject no further faults into an existing cluster that a drill may have harmed.
     let harmed =
         |last: &DrillReport| arguments.is_elsewhere() && (last.verdict >= DrillVerdict::Aborted || is_unclear(last));
     while let Some((drill, run)) = runs.get(reports.len()).copied() {
@@ -413,13 +410,13 @@ async fn run_each(
         }
         let about = match &drill.ask {
             None => drill.hypothesis.clone(),
-            // Who is to guess what will happen must not read it first.
+            // Hide the hypothesis if the user will be asked to predict the result.
             Some(_) => drill.steps.iter().map(|step| step.note.as_str()).collect::<Vec<_>>().join(", then "),
         };
         writeln!(err, "{}: {about}", drill.name)?;
         let save = |partial: DrillReport| {
             let suite = arguments.suite([&reports[..], &[partial]].concat(), names_from(reports.len() + 1));
-            // The last write reports its error.
+            // Errors are ignored for partial reports. Writing the final report will surface them.
             let _ = arguments.report.as_ref().map(|directory| write_files(directory, &suite));
         };
         let report = match run_one(drill, run, arguments, &save, err, end).await {
@@ -436,8 +433,8 @@ async fn run_each(
     Ok((reports, not_run))
 }
 
-/// The report of a drill whose cluster was not there, or did not let it in. Any other error is a wrong setting, unless drills
-/// before it went well.
+/// Builds the report of a drill that could not start. For the first drill, errors other than an
+/// unreachable cluster or denied access indicate wrong settings, and are returned instead.
 fn not_begun(
     drill: &Drill,
     arguments: &RunArguments,
@@ -463,7 +460,7 @@ async fn run_one(
     end: &End,
 ) -> anyhow::Result<DrillReport> {
     let random = RandomState::new().hash_one("drill");
-    // The same seed again would be the same run again.
+    // Each repetition needs a different seed, or all repetitions would be identical.
     let seed = arguments.seed.or(drill.seed).map_or(random >> 32, |seed| seed.wrapping_add(run.into()));
     if arguments.simulated {
         writeln!(err, "to repeat this run: --seed {seed}")?;
@@ -472,7 +469,7 @@ async fn run_one(
     let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(KEPT_BYTES))));
     let settings = DrillSettings {
         seed,
-        // In a simulation nothing else may differ from run to run.
+        // A simulated run must depend only on its seed.
         run: if arguments.simulated { seed } else { random },
         reason: format!("{}: {}", arguments.arm, drill.name),
         confirmed: arguments.yes,
@@ -492,7 +489,7 @@ async fn run_one(
         if let Some(partial) = &settings.partial {
             save(partial.borrow().clone());
         }
-        // A closed standard error cannot be reported anywhere.
+        // A failure to write to standard error cannot be reported.
         let _ = writeln!(err, "{line}");
     };
     let mut report = crate::drill::run(session, drill, &settings, &mut tell, interrupt).await;
@@ -506,7 +503,7 @@ async fn run_one(
         let file = if run == 0 { format!("{plain}.rtd") } else { format!("{plain}.{}.rtd", run + 1) };
         let recording = lock(&recorder).recording();
         report.notes.extend(lock(&recorder).truncation_note());
-        // The verdict is worth more than its recording.
+        // A recording that cannot be saved must not prevent the verdict from being reported.
         match reports::save_recording(&recording, &folder.join(&file)) {
             Ok(()) => report.recording = Some(file),
             Err(error) => stdio::warn(&super::errors::with_causes(&error)),
@@ -515,14 +512,15 @@ async fn run_one(
     Ok(report)
 }
 
-/// What somebody types; nothing where there is no terminal.
+/// Returns a channel of the lines that the user types, or `None` if standard input is not a
+/// terminal.
 fn typed() -> Option<broadcast::Sender<String>> {
-    /// One thread reads for all drills of this program.
+    /// All drills share one thread that reads standard input.
     static LINES: OnceLock<broadcast::Sender<String>> = OnceLock::new();
     let read = || {
         let lines = broadcast::Sender::new(LINES_MAX);
         let told = lines.clone();
-        // Nobody may listen now: then nothing was asked.
+        // Lines are discarded while no drill is waiting for input.
         std::thread::spawn(move || io::stdin().lines().map_while(Result::ok).for_each(|line| drop(told.send(line))));
         lines
     };

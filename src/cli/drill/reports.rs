@@ -1,4 +1,7 @@
-//! The files of a report. They follow the user's umask, so that a CI agent can read them. Recordings hold values, and stay private.
+//! Writes the report files of a drill.
+//!
+//! Reports follow the user's umask, so that a CI agent can read them. Recordings contain client
+//! values, and stay private.
 
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -24,7 +27,7 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(|directory| follow_umask(directory, 0o777))
 }
 
-/// Keeps the report of a drill that the dashboard has run; gives the folder.
+/// Saves the report of a drill that was run from the dashboard, and returns its directory.
 pub fn keep_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let at = suite.drills.first().and_then(|drill| drill.at.clone()).unwrap_or_default();
     let digits: String = at.chars().filter(char::is_ascii_digit).take(14).collect();
@@ -54,7 +57,7 @@ pub(super) fn save_recording(recording: &Recording, path: &Path) -> anyhow::Resu
     Ok(recording.save(path)?)
 }
 
-/// Replaces each file as a whole, so that a kill leaves the previous version.
+/// Writes all report files. Each is replaced atomically, so a crash leaves the previous version.
 pub(super) fn write_files(folder: &Path, suite: &SuiteReport) -> anyhow::Result<()> {
     let json = serde_json::to_string_pretty(suite)? + "\n";
     for (name, text) in [

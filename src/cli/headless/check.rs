@@ -1,15 +1,8 @@
-//! `raft-tui check`: one line and an exit code, in the manner of monitoring plugins; or JSON (`docs/reference/formats.md`, "Check").
+//! `raft-tui check` reports cluster health in the format of a monitoring plugin, or as JSON.
 //!
-//! | exit | `--sysexits` | word | when |
-//! | --- | --- | --- | --- |
-//! | 0 | 0 | `OK` | all nodes are there and follow |
-//! | 1 | 3 | `WARNING` | writes are slow, a node is missing, behind, silent, in quarantine or without its leader, there is an alarm or a stale leader, a link is broken, members run different versions, or a figure is beyond its limit |
-//! | 2 | 4 | `CRITICAL` | writes are stalled, a rule of Raft was broken, members hold different data or form a second cluster, or a critical threshold is exceeded |
-//! | 3 | 5 | `UNKNOWN` | no node reports; without `--sysexits` also a wrong command line or a refused token |
-//!
-//! Kept true: always exactly one line, or one document; the worst finding decides, all of them are told; the exit code
-//! does not depend on the form; an election that is over within a second is no finding.
-//! Not here: how a view is obtained.
+//! The output is always exactly one line or one document. It lists all findings, and the most
+//! severe finding determines the exit code in every format. An election that finishes promptly is
+//! not reported. See "Check" in `docs/reference/formats.md`.
 
 use std::io::Write;
 use std::time::Duration;
@@ -33,7 +26,7 @@ use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 use crate::util::units::{age, counted, or_dash};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui check --expect 3 --lag-critical 100 --seen-critical 2s
   raft-tui check --expect 3 -o json | jq -r .state
@@ -46,16 +39,15 @@ Exit codes follow the monitoring plugin convention:
 With --sysexits they are 0, 3, 4 and 5, plus 64 for an invalid command line and
 77 for an invalid token.";
 
-/// What a cluster should know that allows lease reads (thesis 6.4.1).
+/// The note for clusters that allow lease reads (Raft thesis, section 6.4.1).
 const LEASE_READS: &str = "lease reads can be stale if clock speeds differ by more than 20%";
 
-/// How long an election may take before it is worth a word.
+/// The minimum time to wait for an election to finish before reporting it.
 const ELECTION: Duration = Duration::from_secs(1);
 
-/// How often it is looked whether it is over.
+/// How often to check whether an election has finished.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// What is expected.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CheckArguments {
     /// Expected number of nodes
@@ -104,7 +96,7 @@ pub struct CheckArguments {
     pub output: OutputArguments,
 }
 
-/// A size in bytes. A bare number counts MiB.
+/// Parses a size into bytes. A number without a unit is in MiB.
 fn free_space(text: &str) -> Result<u64, values::ValueError> {
     text.parse::<u32>().map(|mib| u64::from(mib) << 20).or_else(|_| values::size(text))
 }
@@ -122,20 +114,19 @@ impl CheckArguments {
     }
 }
 
-/// What was found.
+/// The result of a health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckVerdict {
-    /// How the program ends.
     pub exit: Exit,
-    /// The line.
+    /// The output in the monitoring plugin format.
     pub line: String,
-    /// The same for programs.
+    /// The output in JSON format.
     pub document: CheckDocument,
-    /// All that was found may be an election that is under way.
+    /// Whether an election in progress could explain all findings.
     may_pass: bool,
 }
 
-/// What was found, for programs.
+/// The JSON output of `check`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CheckDocument {
     version: u32,
@@ -152,14 +143,14 @@ pub struct CheckDocument {
     up: Option<Number>,
     tolerates: Option<Number>,
     verdict: &'static str,
-    /// `ok`, `violated` or `unknown`: whether the rules of Raft hold.
+    /// Whether Raft's safety properties hold: `ok`, `violated` or `unknown`.
     safety: &'static str,
     quorum: Option<Number>,
     lag: Option<Number>,
     lag_critical: Option<Number>,
     seen_us: Option<Number>,
     seen_critical_us: Option<Number>,
-    /// The worst of all nodes, as the next three.
+    /// This field and the next three hold the worst value of any node.
     certificate_days: Option<i64>,
     sync_us: Option<Number>,
     disk_free_bytes: Option<Number>,
@@ -168,7 +159,7 @@ pub struct CheckDocument {
     lease_reads: Option<bool>,
 }
 
-/// Looks, and says what was found.
+/// Checks the cluster and prints the result.
 pub async fn run(
     session: Session,
     mut groups: Groups,
@@ -207,7 +198,7 @@ const fn exit_of(state: &str, arguments: &CheckArguments) -> Exit {
 }
 
 impl CheckVerdict {
-    /// There is nothing to be said, and why.
+    /// Returns an UNKNOWN result with the given reason.
     #[must_use]
     pub fn unknown(why: &str, arguments: &CheckArguments) -> Self {
         let exit = exit_of("unknown", arguments);
@@ -217,7 +208,7 @@ impl CheckVerdict {
         Self { exit, line, document, may_pass: false }
     }
 
-    /// Writes it in this form; gives the exit code.
+    /// Prints the result in the given format, and returns the exit code.
     pub fn write(&self, form: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
         match form {
             Output::Table => writeln!(out, "{}", Form::for_people().spell(&self.line))?,
@@ -261,12 +252,12 @@ impl CheckDocument {
     }
 }
 
-/// How many nodes are up; `None` if that or the membership is unknown.
+/// Returns the number of nodes that are up, or `None` if it or the membership is unknown.
 fn counted_up(view: &ClusterView) -> Option<usize> {
     insight::up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
 
-/// For how long a node has not been heard, in microseconds; `None` when nobody can say.
+/// Returns how long the leader or this console has gone without hearing from a node, if known.
 fn silent_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id));
     let by_leader = by_leader.and_then(|peer| peer.silent_us);
@@ -278,29 +269,29 @@ fn follows(node: &NodeView, leader: &NodeView) -> bool {
     node.leader == Some(leader.id) && node.term.zip(leader.term).is_none_or(|(one, other)| one == other)
 }
 
-/// Whether writes wait for a leader, which an election may bring at any moment.
+/// Returns whether writes are stalled only because the cluster has no leader.
 fn awaits_leader(view: &ClusterView) -> bool {
     let reason = insight::explain(view).map(|why| why.reason);
     matches!(reason, Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderUnheard { .. }))
 }
 
-/// What was found in a view.
+/// The problems and metrics found in a cluster view.
 #[derive(Default)]
 struct Findings {
-    /// What keeps writes from going through; sentences.
+    /// The messages that make the result CRITICAL.
     critical: Vec<String>,
-    /// What else is not as it should be; sentences.
+    /// The messages that make the result at least WARNING.
     warnings: Vec<String>,
-    /// The longest lag of a running node, in entries; `None` where that of any is not known.
+    /// The highest lag of a running node in entries, or `None` if any node's lag is unknown.
     lag: Option<u64>,
-    /// How many of these findings an election explains.
+    /// The number of findings that an election in progress would explain.
     passing: usize,
-    /// The longest time for which a running node was not heard, in microseconds.
+    /// The longest time since any node was last seen.
     seen_us: Option<u64>,
     worst: Worst,
 }
 
-/// The worst figure of all nodes, each where it is known.
+/// The worst known value of each metric across all nodes.
 #[derive(Default)]
 struct Worst {
     certificate_days: Option<i64>,
@@ -322,7 +313,7 @@ impl Worst {
         }
     }
 
-    /// As monitoring systems read them: a bound that ends in `:` is the least, any other the most.
+    /// Formats the metrics as plugin performance data. A threshold that ends in `:` is a minimum.
     fn figures(&self, limits: &UpkeepLimits) -> Vec<String> {
         let seconds = |us: u64| us as f64 / 1e6;
         let least = limits.certificate_days.map(|days| format!("{days}:")).unwrap_or_default();
@@ -446,7 +437,8 @@ impl Findings {
         }
     }
 
-    /// Adds each cause once, in place of the same finding about the followed group.
+    /// Adds the findings about all Raft groups. A cause shared by several groups replaces the same
+    /// warning about the session's group.
     fn with_groups(mut self, groups: Option<&GroupList>, arguments: &CheckArguments) -> Self {
         let Some(groups) = groups else { return self };
         self.critical.extend(groups.stalled());
@@ -476,7 +468,8 @@ impl Findings {
         }
     }
 
-    /// A node that runs and has lost its leader is no help when another fails.
+    /// Warns about a running node that has lost its leader, because that node adds no fault
+    /// tolerance.
     fn add_following(&mut self, view: &ClusterView, node: &NodeView) {
         let Some(leader) = view.leader().filter(|leader| leader.id != node.id) else { return };
         if let Presence::Silent { for_us } = insight::presence(view, node) {
@@ -493,12 +486,12 @@ impl Findings {
         }
     }
 
-    /// The figures behind the bar, as monitoring systems read them.
+    /// Formats the performance data that follows the `|` in the plugin output.
     fn figures(&self, view: &ClusterView, arguments: &CheckArguments) -> String {
         let bounds = [arguments.lag_warning, arguments.lag_critical]
             .map(|most| most.map(|most| most.to_string()).unwrap_or_default())
             .join(";");
-        // U is how plugins write what they do not know.
+        // Monitoring plugins print `U` for an unknown value.
         let unknown = || "U".to_owned();
         let up = counted_up(view);
         let mut figures = vec![
@@ -517,7 +510,7 @@ impl Findings {
     }
 }
 
-/// Judges a view.
+/// Evaluates the health of a cluster view.
 #[must_use]
 pub fn judge(view: &ClusterView, arguments: &CheckArguments) -> CheckVerdict {
     judge_with_groups(view, None, arguments)
@@ -557,7 +550,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let uncompared = view.safety.rules.iter().any(is_uncompared).then(|| NOT_COMPARED.to_owned());
     let notes = [groups.map(GroupList::summary), learners, safe, uncompared, leases].into_iter().flatten();
     let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
-    // What is before the bar is for people; a bar in it would end it.
+    // The message must not contain `|`, which starts the performance data.
     let told = told.join(", ").replace('|', "/");
     let line = format!("{} - {told} | {}", state.to_ascii_uppercase(), found.figures(view, arguments));
     let count = |number: usize| Some(Number(number as u64));

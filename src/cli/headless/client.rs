@@ -1,10 +1,10 @@
-//! `raft-tui client`: operations as JSON lines, many at once over one session, for programs in other languages
-//! (`docs/reference/formats.md`, "JSON lines client").
+//! `raft-tui client` runs concurrent operations given as JSON lines, for programs in other
+//! languages.
 //!
-//! Kept true: every line is answered by one line, as it completes, whether or not there is a cluster; at the end of the
-//! input, operations in progress still complete; a line that cannot be understood is answered too, with its number, and the
-//! stream goes on.
-//! Not here: what an operation came to (`outcome.rs`).
+//! Every input line gets one response line, in order of completion, even if the cluster is
+//! unreachable. An invalid line gets an error with its line number, and later lines still run.
+//! Pending operations complete after the input ends. See "JSON lines client" in
+//! `docs/reference/formats.md`.
 
 use std::io::Write;
 use std::pin::pin;
@@ -33,7 +33,7 @@ use crate::session::handle::SessionHandle;
 use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Example:
   echo '{\"op\":1,\"f\":\"set\",\"k\":\"x\",\"a\":\"v\"}' |
     raft-tui client --jsonl --endpoints 10.0.0.1:7101
@@ -41,13 +41,12 @@ pub const EXAMPLE: &str = "Example:
 Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
 level and timeout_ms. See docs/reference/formats.md.";
 
-/// Most operations in progress; more lines are read when some have completed.
+/// The maximum number of concurrent operations. Reading pauses at this limit.
 const UNDER_WAY_MAX: usize = 1_024;
 
-/// Lines that are read ahead.
+/// The number of input lines that are buffered.
 const LINES_AHEAD: usize = 64;
 
-/// Which cluster.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ClientArguments {
     /// Use JSON lines (the only format)
@@ -62,7 +61,7 @@ pub struct ClientArguments {
     pub endpoints: Endpoints,
 }
 
-/// An operation, read from a line.
+/// A request parsed from one input line.
 #[derive(Debug)]
 struct Wanted {
     op: Value,
@@ -70,7 +69,7 @@ struct Wanted {
     within: Duration,
 }
 
-/// A session with a cluster whose operations are those of this program.
+/// Returns a shareable handle. Fails unless the cluster runs the key-value store.
 fn shared(session: Session) -> anyhow::Result<SessionHandle> {
     anyhow::ensure!(
         machine::is_default(session.commands),
@@ -81,10 +80,10 @@ fn shared(session: Session) -> anyhow::Result<SessionHandle> {
     Ok(SessionHandle::take(session))
 }
 
-/// The session, or why there will be none.
+/// The session, or the message of a permanent connection error.
 type Connected = Result<SessionHandle, String>;
 
-/// Where an operation finds the session, and what ends it early.
+/// The state that each request task needs.
 #[derive(Clone)]
 struct Asker {
     connected: watch::Receiver<Option<Connected>>,
@@ -93,7 +92,8 @@ struct Asker {
 }
 
 impl Asker {
-    /// Carries one out, within its time: connecting and arming are part of it, so that no other waits for them.
+    /// Runs one request. Connecting and arming count toward this request's timeout, and do not
+    /// block other requests.
     async fn ask(mut self, Wanted { op, operation, within }: Wanted) -> (Value, OperationOutcome) {
         let began = Instant::now();
         let fail = OperationOutcome::not_sent;
@@ -127,7 +127,8 @@ impl Asker {
     }
 }
 
-/// Answers lines until the input ends or the program must. `connecting` may take as long as it likes.
+/// Responds to input lines until the input ends or shutdown is requested. Lines are accepted while
+/// `connecting` is still pending.
 pub async fn run(
     connecting: impl Future<Output = anyhow::Result<Session>>,
     arguments: &ClientArguments,
@@ -146,15 +147,16 @@ pub async fn run(
     let (mut reading, mut ending) = (true, false);
     while reading || !under_way.is_empty() {
         tokio::select! {
-            // In this order: that a cluster is of no use is told even if there is no line to answer.
+            // Poll the connection before the input, so that a connection error is reported even for
+            // empty input.
             biased;
             () = end.came(), if !ending => {
-                // What was read already is still answered.
+                // Stop reading, but still respond to the lines that were already read.
                 reader.abort();
                 (ending, exit) = (true, Exit::Failed);
             }
             session = &mut connecting, if connect.borrow().is_none() => {
-                // Who asks in vain is told why, line by line.
+                // After a connection error, every request fails with that error's message.
                 let hand = session.and_then(shared).map_err(|error| {
                     let why = sanitize_str(&with_causes(&error));
                     useless = Some(error);
@@ -192,7 +194,7 @@ pub async fn run(
     useless.map_or(Ok(exit), Err)
 }
 
-/// The answer to a line that cannot be understood.
+/// Formats the error response for an invalid input line.
 fn wrong(op: &Value, line: u64, why: &str) -> String {
     #[derive(Serialize)]
     struct Wrong<'a> {
@@ -203,12 +205,12 @@ fn wrong(op: &Value, line: u64, why: &str) -> String {
         line: u64,
         why: &'a str,
     }
-    // Nothing here can fail to be written.
+    // Serializing plain strings and numbers cannot fail.
     serde_json::to_string(&Wrong { version: VERSION, op, e: "error", code: RefusalCode::Invalid.name(), line, why })
         .unwrap_or_default()
 }
 
-/// How a line is written.
+/// Returns an example input line for the operation `f`.
 fn example(f: &str) -> &'static str {
     match f {
         "set" => r#"{"op":1,"f":"set","k":"x","a":"v"}"#,
@@ -219,13 +221,13 @@ fn example(f: &str) -> &'static str {
     }
 }
 
-/// Reads one line; an error has the operation's number, if there is one, why not, and what would be right.
+/// Parses one input line. The error holds the line's `op` field, if valid, and a message.
 fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)> {
     let mut fields: Value = serde_json::from_str(line).map_err(|error| {
         (Value::Null, format!("{}; write one object per line, as in {}", describe_json_error(&error), example("get")))
     })?;
     let op = fields.get("op").cloned().unwrap_or_default();
-    // A number of more than 64 bits would come back as another one.
+    // A number wider than 64 bits would be rounded when it is echoed in the response.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));
     if !fields.is_object() || !(op.is_number() && is_exact || op.is_string()) {
         let why = "the field `op` is missing or is not a 64-bit number or a string; write it as in";
@@ -262,7 +264,7 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
     if !fields["f"].as_str().is_some_and(|f| ["get", "set", "del", "cas", "incr"].contains(&f)) {
         return Err("the field `f` must be get, set, del, cas or incr".into());
     }
-    // What is asked is written as in a history: there it is read.
+    // Requests have the same fields as history records, so reuse the history parser.
     fields["e"] = "invoke".into();
     fields["c"] = "c1".into();
     (fields["op"], fields["t"], fields["n"]) = (0.into(), 0.into(), Value::Null);

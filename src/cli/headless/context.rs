@@ -1,7 +1,6 @@
-//! `raft-tui context`: addresses and tokens of clusters, stored under names.
+//! `raft-tui context` lists and edits the saved connection settings of clusters.
 //!
-//! Kept true: a change is on disk before it is reported.
-//! Not here: the file (`util/settings.rs`).
+//! A change is written to disk before it is reported.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -17,7 +16,7 @@ use crate::cli::target::check_cluster;
 use crate::model::Access;
 use crate::util::text::sanitize_str;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui context set prod --endpoints 10.0.0.1:7101 --token-file ~/prod.token
   raft-tui context use prod
@@ -26,15 +25,12 @@ pub const EXAMPLE: &str = "Examples:
 Contexts are stored in $RAFT_TUI_CONFIG [default: raft-tui/contexts.toml in
 $XDG_CONFIG_HOME or ~/.config].";
 
-/// What to do with contexts.
 #[derive(Clone, Debug, Args)]
 pub struct ContextArguments {
-    /// The subcommand.
     #[command(subcommand)]
     pub what: ContextCommand,
 }
 
-/// What can be done with contexts.
 #[derive(Clone, Debug, Subcommand)]
 pub enum ContextCommand {
     /// List all contexts; `*` marks the current one
@@ -123,7 +119,8 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
                 return Err(TargetError::NoEndpoints.into());
             }
             let (mut token_file, mut tls_ca, mut engine) = (token_file.clone(), tls_ca.clone(), engine.clone());
-            // On the command line a path starts at the working directory, and in the file at the file.
+            // Store absolute paths, because a relative path would later be resolved against the
+            // contexts file.
             let given =
                 [&mut token_file, &mut tls_ca, &mut engine.tls_cert, &mut engine.tls_key, &mut engine.password_file];
             for path in given.into_iter().flatten().filter(|path| !path.starts_with("~")) {

@@ -1,8 +1,7 @@
-//! `raft-tui ctl`: one operation or a script, each answered before the next begins.
+//! `raft-tui ctl` runs one operation, or a script of operations in sequence.
 //!
-//! Kept true: nothing begins before every line has been parsed, and everything that takes away a leader or the majority has
-//! been confirmed; a script ends at the first operation that fails.
-//! Not here: what operations do (`session/`), how answers are printed (`cli/lines.rs`).
+//! Nothing runs until every line has been parsed, and every operation that would cause leader or
+//! quorum loss has been confirmed. A script stops at the first failure.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -27,7 +26,7 @@ use crate::session::{FaultsLast, Session};
 use crate::util::input;
 use crate::util::text::sanitize_str;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui ctl status
   raft-tui ctl crash leader --yes --arm 'failover test'
@@ -39,10 +38,9 @@ On etcd: transfer, member add|promote|remove|replace, defrag, reclaim.
 Faults expire when this command exits; --hold keeps it running.
 Exit codes: 0 done; 1 an operation failed; 64 unknown operation; 77 not allowed.";
 
-/// The most lines of a script, all of which are parsed before the first one runs.
+/// The maximum length of a script, which is parsed completely before it runs.
 pub const SCRIPT_LINES_MAX: usize = 1_000_000;
 
-/// The operations, and how to carry them out.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CtlArguments {
     /// Operation to run; see docs/reference/operations.md
@@ -81,8 +79,8 @@ pub struct CtlArguments {
 }
 
 impl CtlArguments {
-    /// Faults say for how long they are there, and that is as long as this command runs. What a script does after a fault
-    /// takes time too.
+    /// Returns how long injected faults should last, which is as long as this command runs. Scripts
+    /// get a higher minimum, because operations after a fault also take time.
     pub fn faults_last(&self) -> FaultsLast {
         let least = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
         match self.held() {
@@ -96,13 +94,13 @@ impl CtlArguments {
     }
 }
 
-/// What to carry out, as it was given. Only the cluster knows the commands of its machine, so it is parsed for good after the
-/// connection is made.
+/// The unparsed operations. Final parsing happens after connecting, because the syntax of commands
+/// depends on the cluster's state machine.
 #[derive(Clone, Debug)]
 pub enum Script {
-    /// One operation, as words of the command line.
+    /// One operation, given as command-line arguments.
     Words(Vec<String>),
-    /// Operations, one a line.
+    /// A script with one operation per line.
     Lines(String),
 }
 
@@ -125,11 +123,8 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
 type Plan = Vec<(InputLine, Operation)>;
 
 impl Script {
-    /// Takes the arguments, or the script from its file.
-    ///
-    /// # Errors
-    ///
-    /// When the script cannot be read, or no cluster can understand it, whatever its machine.
+    /// Takes the operation from the arguments, or reads the script file. Fails if the text is
+    /// invalid for every state machine.
     pub fn read(arguments: &CtlArguments) -> anyhow::Result<Self> {
         let script = match &arguments.script {
             None => Self::Words(arguments.operation.clone()),
@@ -142,7 +137,7 @@ impl Script {
         Ok(script)
     }
 
-    /// Parses it for a cluster whose machine has these commands.
+    /// Parses the script with the command syntax of a state machine.
     pub fn parse(&self, commands: &'static dyn CommandSet) -> Result<Plan, GrammarError> {
         let grammar = Grammar::new(commands);
         let text = match self {
@@ -167,7 +162,8 @@ impl Script {
         Ok(plan)
     }
 
-    /// Parses it once the members of another engine have reported their names.
+    /// Parses the script for a connected cluster. For another engine, this first waits for the
+    /// member names.
     async fn parse_for(&self, hand: &SessionHandle, patience: Duration) -> Result<Plan, GrammarError> {
         if hand.now().is_polled() {
             hand.settled(patience).await;
@@ -175,12 +171,13 @@ impl Script {
         self.parse(hand.commands)
     }
 
-    /// Parses it with any text as commands. The errors speak of the machine that ships.
+    /// Parses the script, and accepts any text as a state machine command. Errors refer to the
+    /// syntax of the default state machine.
     fn parse_any(&self) -> Result<Plan, GrammarError> {
         self.parse(machine::default_commands()).or_else(|error| self.parse(&PlainText).map_err(|_| error))
     }
 
-    /// The access that all of it needs.
+    /// Returns the highest access level that any operation needs.
     #[must_use]
     pub fn access(&self) -> Access {
         self.parse_any().map_or(Access::Operator, |plan| access(&plan))
@@ -191,14 +188,14 @@ fn access(plan: &Plan) -> Access {
     plan.iter().map(|(_, operation)| policy::of(operation).access).max().unwrap_or(Access::Viewer)
 }
 
-/// The last operation, if it would be over before anything could come of it.
+/// Returns the text of the last operation if it is a fault that expires with the session.
 fn fleeting(plan: &Plan) -> Option<String> {
     let (asked, operation) = plan.last()?;
     impact::ends_with_session(operation).then(|| sanitize_str(asked.text.trim()))
 }
 
-/// Asks, for as long as `--timeout` says. Without it commands and reads have the usual time, and all else what is in the
-/// line or what it takes.
+/// Sends an operation and waits up to `--timeout`. Without that flag, submits and reads use the
+/// default timeout, and other operations wait until they finish.
 async fn ask(
     hand: &SessionHandle,
     asked: &InputLine,
@@ -220,7 +217,7 @@ async fn ask(
     hand.ask(operation, within).await
 }
 
-/// Why there is no answer.
+/// Returns the message for an operation that got no response.
 fn unanswered(end: &End) -> &'static str {
     if end.has_come() {
         "interrupted before the response arrived; the operation may still take effect"
@@ -229,13 +226,13 @@ fn unanswered(end: &End) -> &'static str {
     }
 }
 
-/// What must be confirmed was, and nothing is asked for in vain.
+/// Fails if a risky operation is unconfirmed, or if the last fault would expire immediately.
 fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::Result<()> {
     for (asked, operation) in plan {
         let Some(impact) = impact::of(view, operation).filter(|impact| !impact.is_mild()) else { continue };
         let Impact { object, count, wants, .. } = impact;
         let expected = insight::expected(view, operation);
-        // Members do not come back by healing, so it takes more than a habit.
+        // Healing cannot undo a membership change, so --yes is not enough.
         let (is_confirmed, add) = if matches!(operation, Operation::Members(_)) {
             (arguments.confirm.as_ref() == Some(&wants), format!("--confirm {wants}"))
         } else {
@@ -265,13 +262,14 @@ fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<Foreca
     insight::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
 }
 
-/// Faults and changes of the leader or voters are checked against all nodes. Other operations need not wait for silent ones.
+/// Returns whether an operation must be checked against the state of all nodes. Other operations
+/// need not wait for unresponsive nodes.
 fn needs_whole_view(operation: &Operation) -> bool {
     policy::of(operation).armed_for() == Access::Chaos
         || matches!(operation, Operation::Members(_) | Operation::Transfer(_))
 }
 
-/// Each forecast starts from the present cluster, not from the result of the line before.
+/// Prints a forecast for each operation. All forecasts start from the current cluster state.
 fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
     for (asked, operation) in plan {
         let command = sanitize_str(asked.text.trim());
@@ -288,7 +286,7 @@ fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dy
     Ok(Exit::Fine)
 }
 
-/// Carries the script out.
+/// Runs the script and prints each result.
 pub async fn run(
     session: Session,
     arguments: &CtlArguments,
@@ -345,7 +343,7 @@ pub async fn run(
     }
     match arguments.hold {
         Some(hold) => {
-            // Whichever comes first.
+            // Stop holding early on a signal, or if the session ends.
             let over = async {
                 tokio::select! { () = end.came() => {}, () = hand.ended() => {} }
             };

@@ -1,5 +1,5 @@
-//! Operations on etcd from the command line: `ctl`, `snapshot save` and `upgrade-check`. Each prints its plan, checks what the
-//! user has allowed, and then prints the result of each step.
+//! Operations on etcd from the command line: `ctl`, `snapshot save` and `upgrade-check`. Each
+//! prints its plan, checks what the user has allowed, and then prints the result of each step.
 
 use std::io::Write;
 

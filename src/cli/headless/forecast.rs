@@ -1,6 +1,4 @@
-//! `raft-tui forecast`: what an operation would lead to, without doing it.
-//!
-//! Not here: the forecast (`insight/forecast.rs`), the document (`insight/report/forecast.rs`).
+//! `raft-tui forecast` predicts the effect of an operation without running it.
 
 use std::io::Write;
 
@@ -17,7 +15,7 @@ use crate::model::{NO_LEADER, Operation};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui forecast crash leader
   raft-tui forecast partition 1,2/3,4,5
@@ -27,7 +25,6 @@ The cluster is not changed.
 Exit codes: 0 a forecast was printed; 1 the operation has no effect or would be
 refused; 5 no node was reached; 64 unknown operation.";
 
-/// The operation whose effects are forecast.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ForecastArguments {
     /// Operation to forecast; see docs/reference/operations.md
@@ -41,13 +38,13 @@ pub struct ForecastArguments {
 }
 
 impl ForecastArguments {
-    /// What would be done.
+    /// Parses the operation to forecast.
     pub fn parse(&self) -> Result<Operation, GrammarError> {
         grammar::parse(&self.operation.join(" "))
     }
 }
 
-/// Writes what is expected.
+/// Prints the forecast.
 pub async fn run(
     session: Session,
     arguments: &ForecastArguments,

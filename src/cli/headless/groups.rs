@@ -1,4 +1,4 @@
-//! `raft-tui groups`: all Raft groups of a cluster, the worst first.
+//! `raft-tui groups` lists the Raft groups of a cluster, least healthy first.
 
 use std::io::Write;
 
@@ -13,7 +13,7 @@ use crate::model::Access;
 use crate::session::groups::{self, SurveyResult};
 use crate::util::text::columns;
 
-/// Reads all groups; `None` if the engine has only one.
+/// Reads all Raft groups. Returns `None` if the engine has a single group.
 async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
     let spec = endpoints.find()?.spec(TokenChoice::For(Access::Viewer))?;
     let Some(mut source) = spec.groups() else { return Ok(None) };

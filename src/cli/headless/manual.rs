@@ -1,7 +1,4 @@
-//! `raft-tui completions` and `raft-tui man`: generated from the definition of the command line.
-//!
-//! Kept true: nothing is written by hand, so it always matches the program.
-//! Not here: the arguments themselves.
+//! `raft-tui completions` and `raft-tui man` generate their output from the clap definition.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -12,16 +9,15 @@ use clap_complete::Shell;
 
 use super::super::{Exit, definition};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const COMPLETIONS_EXAMPLE: &str = "Example:
   raft-tui completions bash > /etc/bash_completion.d/raft-tui";
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const MAN_EXAMPLE: &str = "Examples:
   raft-tui man --out ~/.local/share/man/man1
   raft-tui man | man -l -";
 
-/// The shell.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct CompletionsArguments {
     /// The shell to print completions for
@@ -29,7 +25,6 @@ pub struct CompletionsArguments {
     pub shell: Shell,
 }
 
-/// Where to write the pages.
 #[derive(Clone, Debug, Args)]
 pub struct ManArguments {
     /// Write one page per subcommand to this directory [default: print only the main page]
@@ -39,7 +34,7 @@ pub struct ManArguments {
 
 /// Writes completions.
 pub fn completions(arguments: &CompletionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    // The generator panics if a write fails, so it writes to memory.
+    // Generate into memory, because `clap_complete` panics if a write fails.
     let mut text = Vec::new();
     clap_complete::generate(arguments.shell, &mut definition(), "raft-tui", &mut text);
     out.write_all(&text)?;

@@ -1,11 +1,8 @@
-//! Subcommands without a screen, over a cluster that runs elsewhere (or, to try them out, in this process).
+//! The subcommands that inspect or change a cluster without the dashboard.
 //!
-//! Each is a function over a session: arguments go in, lines go to a writer. Only [`connect`] knows where the session comes
-//! from.
-//!
-//! Invariants: results go to standard output, everything else to standard error; every
-//! wait ends, by a timeout or a signal.
-//! Not here: what a cluster answers (`session/`), the grammar of operations (`model/grammar/`).
+//! Most are functions that take a session from [`connect`], their arguments and a writer. Results
+//! go to standard output, and everything else to standard error. A timeout or a signal ends every
+//! wait.
 
 pub mod check;
 pub mod client;
@@ -46,7 +43,6 @@ use crate::model::{Access, ClusterView, Condition, Operation, RefusalCode, Refus
 use crate::session::{ClusterError, FaultsLast, Guard, Session};
 use crate::util::units;
 
-/// The subcommands without a screen.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Headless {
     /// Show the leader, replication lag and write health
@@ -103,7 +99,7 @@ pub enum Headless {
     Man(manual::ManArguments),
 }
 
-/// Which cluster, and how to get there.
+/// The flags that select a cluster and configure the connection.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Endpoints {
@@ -121,7 +117,7 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
-    /// The cluster that flags, environment and contexts name.
+    /// Resolves the target cluster from the flags, the environment and the contexts file.
     pub(super) fn find(&self) -> anyhow::Result<ClusterTarget> {
         self.connect.find(&self.endpoints, &Environment::here())
     }
@@ -134,7 +130,7 @@ impl Endpoints {
         Ok(found.spec(TokenChoice::For(Access::Viewer))?.groups())
     }
 
-    /// How long anything may take.
+    /// Returns the value of `--timeout`, or its default.
     #[must_use]
     pub fn patience(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(5))
@@ -153,7 +149,6 @@ pub enum Output {
     Jsonl,
 }
 
-/// How results are to be written.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct OutputArguments {
     /// Output format
@@ -161,12 +156,12 @@ pub struct OutputArguments {
     pub output: Output,
 }
 
-/// Reads a time such as `5s`.
+/// Parses a duration such as `5s`.
 pub fn time(text: &str) -> Result<Duration, values::ValueError> {
     values::duration(text.trim()).map(Duration::from_micros)
 }
 
-/// Why a session was not armed, as the program ends with it.
+/// Converts a refusal to arm the session into an error with the right exit code.
 pub fn not_armed(refused: Refused) -> anyhow::Error {
     match refused.code {
         RefusalCode::Unreachable => NotReached(refused.why).into(),
@@ -174,31 +169,31 @@ pub fn not_armed(refused: Refused) -> anyhow::Error {
     }
 }
 
-/// A request to end the program.
+/// Notifies a running command that it should shut down.
 #[derive(Clone, Debug)]
 pub struct End(Option<latest::Receiver<bool>>);
 
 impl End {
-    /// One that never comes.
+    /// Returns a signal that is never triggered.
     #[must_use]
     pub const fn never() -> Self {
         Self(None)
     }
 
-    /// A request, and what makes it.
+    /// Returns a sender that triggers the shutdown, and the signal itself.
     #[must_use]
     pub fn new() -> (latest::Sender<bool>, Self) {
         let (call, called) = latest::channel(false);
         (call, Self(Some(called)))
     }
 
-    /// Whether it was made.
+    /// Returns whether shutdown was requested.
     #[must_use]
     pub fn has_come(&self) -> bool {
         self.0.as_ref().is_some_and(|called| *called.borrow())
     }
 
-    /// Ready when it is made.
+    /// Waits until shutdown is requested.
     pub async fn came(&self) {
         let mut called = self.0.clone();
         let came = match &mut called {
@@ -211,45 +206,42 @@ impl End {
     }
 }
 
-/// How long a cluster in this process may take to end.
+/// How long to wait for the cluster to shut down.
 const CLOSING: Duration = Duration::from_secs(5);
 /// How long what is left of the program may take: a read of standard input.
 const LEFTOVERS: Duration = Duration::from_millis(50);
 /// How long a client waits before it tries again to connect.
 const CONNECT_AGAIN: Duration = Duration::from_millis(100);
-/// How long the program may go on after a signal.
+/// How long a command may keep running after a termination signal.
 const AFTER_SIGNAL: Duration = Duration::from_secs(5);
 
-/// What a subcommand wants of a session.
+/// The session options that differ between subcommands.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SessionNeeds {
-    /// Events of the nodes.
+    /// Whether to subscribe to the nodes' events.
     pub wanted: bool,
-    /// Whether values of commands are hidden in them.
+    /// Whether to hide the values of commands in events.
     pub masking: Masking,
-    /// Addresses at which nobody listens are an answer too: nodes that are about to start are not waited for.
+    /// Whether to fail immediately if no node is listening, instead of waiting for nodes to start.
     pub at_once: bool,
-    /// It reads values, which must come from the intended cluster, as writes must go to it.
+    /// Whether the command reads stored values. All endpoints must then belong to one cluster.
     pub reads_values: bool,
-    /// What happened before the command started.
+    /// Whether to read the nodes' journals for events from before the command started.
     pub reads_journals: bool,
     /// How long faults last.
     pub faults_last: FaultsLast,
 }
 
-/// Connects to the cluster that flags, environment and contexts name, or starts one for `lab:N`. It keeps trying for
-/// `--timeout`, so that a command can follow directly after the start of the nodes.
+/// Connects to the target cluster, or starts an in-process cluster for `lab:N`.
 ///
-/// # Errors
-///
-/// When no cluster is named, the settings are wrong, or no node answers in time.
+/// Connecting is retried until `--timeout`, so that a command can run right after the nodes start.
 pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) -> anyhow::Result<(Session, Guard)> {
     let found = endpoints.find()?;
     let patience = endpoints.patience();
     if let Some(nodes) = found.lab() {
         let (mut session, guard) =
             native::start(Spec { follow_events: news.wanted, ..Spec::new(nodes).real_time().in_memory() })?;
-        // Who watches wants to see the first election; for all others the cluster begins after it.
+        // Wait for the first election, unless the command follows events and should show it.
         if !news.wanted {
             let timeout_us = u64::try_from(patience.as_micros()).unwrap_or(u64::MAX);
             session.ask(Operation::Wait { condition: Condition::Converged, timeout_us }).await;
@@ -264,7 +256,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
         requires_one_cluster: access > Access::Viewer || news.reads_values,
         ..found.spec(TokenChoice::For(access))?
     };
-    // The default timeout is shorter than a lookup whose first name server is down.
+    // Resolve names first, because a lookup exceeds the default timeout if a name server is down.
     if endpoints.timeout.is_none() {
         spec.look_up().await;
     }
@@ -291,7 +283,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
 }
 
 impl Headless {
-    /// Runs it; results go to `out`, and progress to `err`.
+    /// Runs the subcommand. Results go to `out`, and progress to `err`.
     pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         match self {
             Self::Groups(arguments) => groups::run(arguments, out),
@@ -300,7 +292,7 @@ impl Headless {
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
-            // Its input may be endless, so it stops with an error when its answers cannot be written.
+            // `client` may have endless input, so it needs a writer that reports errors.
             Self::Client(_) => self.over_a_session(&mut io::stdout(), err),
             _ if let Some(request) = etcd::EtcdRequest::of(self)? => request.run(&self.endpoints().0, out),
             _ => self.over_a_session(out, err),
@@ -346,7 +338,8 @@ impl Headless {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
         };
-        // A wrong command line is reported before anything is connected, unless a word may be the name of a member.
+        // Report an invalid topic before connecting. On other engines the topic may be a member
+        // name, which is not known yet.
         if let Self::Why(arguments) = self
             && !arguments.endpoints.find().is_ok_and(|found| found.is_foreign())
         {
@@ -364,7 +357,7 @@ impl Headless {
                 return client_over_a_session(arguments, access, out, &end).await;
             }
             let (session, guard) = match connect(&endpoints, access, self.needs()).await {
-                // A monitoring check reports that in its own format.
+                // `check` reports a connection error in the monitoring plugin format.
                 Err(error) => match self {
                     Self::Check(arguments) if error.is::<NotReached>() || !arguments.sysexits => {
                         let verdict = check::CheckVerdict::unknown(&super::errors::with_causes(&error), arguments);
@@ -402,7 +395,7 @@ impl Headless {
     }
 }
 
-/// Runs a streaming command until it ends, or ends it with `abandoned` when its reader has left.
+/// Runs a streaming command. Returns `abandoned` if standard output is closed first.
 async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandoned: Exit) -> anyhow::Result<Exit> {
     tokio::select! {
         exit = command => exit,
@@ -410,12 +403,13 @@ async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandon
     }
 }
 
-/// The session is dropped, so the cluster is ending; what takes longer ends with the process.
+/// Waits a limited time for the cluster to shut down after its session was dropped.
 async fn closed(guard: Guard) {
     let _ = tokio::time::timeout(CLOSING, guard.ended()).await;
 }
 
-/// Lines are answered from the first moment on, and nodes that do not answer yet are tried until they do.
+/// Runs `client`, which accepts input immediately while the connection is retried in the
+/// background.
 async fn client_over_a_session(
     arguments: &client::ClientArguments,
     access: Access,
@@ -443,7 +437,8 @@ async fn client_over_a_session(
     went
 }
 
-/// The first signal requests the end; a second one forces it, or the end of `patience`, with the exit code `forced`.
+/// Requests shutdown on the first termination signal. After a second signal or the grace period,
+/// the process exits with the code `forced`.
 pub(super) fn end_of_signals(patience: Duration, forced: Exit) -> anyhow::Result<End> {
     let (call, end) = End::new();
     let first = super::shutdown::end_signal().context("installing signal handlers")?;
@@ -453,7 +448,7 @@ pub(super) fn end_of_signals(patience: Duration, forced: Exit) -> anyhow::Result
         if let Ok(again) = super::shutdown::end_signal() {
             let _ = tokio::time::timeout(patience, again).await;
         }
-        // A reader that does not read our output must not keep the program alive.
+        // Exit even if the command is blocked on writing its output.
         std::process::exit(forced as i32);
     });
     Ok(end)

@@ -13,13 +13,13 @@ use crate::session::handle::{SessionHandle, is_settled};
 const VIEW_INTERVAL: Duration = Duration::from_millis(200);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A group gets this many of the shortest election timeouts to elect a leader.
+/// How many minimum election timeouts to wait for a group to elect a leader.
 const ELECTION_TIMEOUTS: u32 = 4;
 
 /// A reader of all groups, if the cluster has many and the user has not chosen one.
 pub type Groups = Option<Box<dyn SurveyGroups>>;
 
-/// Returns the first view for which `needed` asks for no more time than has passed.
+/// Observes the cluster for the duration that `needed` returns, and then returns the latest view.
 pub(super) async fn view(
     session: &SessionHandle,
     timeout: Duration,
@@ -38,7 +38,7 @@ pub(super) async fn view(
     view
 }
 
-/// Waits for a diagnosis of the followed group, and for elections in the other groups to end.
+/// Waits until the session's group can be diagnosed, and elections in other groups have ended.
 pub(super) async fn diagnosis(
     session: &SessionHandle,
     groups: &mut Groups,

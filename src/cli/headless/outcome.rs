@@ -1,6 +1,4 @@
-//! What an operation came to, as JSON for programs (`docs/reference/formats.md`).
-//!
-//! Not here: what it came to (`session/outcome.rs`), how it is asked (`session/handle.rs`).
+//! Formats the outcome of a client operation as JSON. See `docs/reference/formats.md`.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,7 +10,7 @@ pub use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::codec::EXACT_MAX;
 
 impl OperationOutcome {
-    /// As a line of JSON for the operation with this number.
+    /// Formats the outcome as a JSON line, with `op` as the request ID.
     #[must_use]
     pub fn line(&self, op: &Value) -> String {
         let fields = match self {
@@ -29,7 +27,7 @@ impl OperationOutcome {
             Self::Fail { code, why } => Line { e: "fail", code: Some(code.name()), why: Some(why), ..Line::empty(op) },
             Self::Info { code, why } => Line { e: "info", code: Some(code.name()), why: Some(why), ..Line::empty(op) },
         };
-        // Strings and numbers under names that are strings: there is nothing that could fail.
+        // Serializing plain strings and numbers cannot fail.
         serde_json::to_string(&fields).unwrap_or_default()
     }
 }

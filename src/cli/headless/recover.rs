@@ -1,7 +1,7 @@
-//! `raft-tui recover`: one survivor becomes a new cluster of one (`docs/operating/backup.md`).
+//! `raft-tui recover` turns a surviving node into a new single-node cluster.
 //!
-//! Kept true: nothing is made before somebody has read what may be lost and agreed; the old folder stays.
-//! Not here: the new folder (`server/host/recovery.rs`).
+//! Nothing is created until the user has confirmed the possible data loss. The old data directory
+//! is kept. See `docs/operating/backup.md`.
 
 use std::io::{BufRead, Read as _, Write};
 use std::path::{Path, PathBuf};
@@ -18,14 +18,13 @@ use crate::raft::NodeId;
 use crate::server::host::recovery::{self, Survivor};
 use crate::util::text::sanitize_str;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Example:
   raft-tui recover --data-dir /var/lib/raft-tui/data --as-only-member
 
 Use this only if a majority of nodes is permanently lost. If you can restart
 enough of them, do that instead. See docs/operating/backup.md.";
 
-/// The survivor.
 #[derive(Clone, Debug, Args)]
 pub struct RecoverArguments {
     /// Data directory of the surviving node, which must be stopped
@@ -49,7 +48,7 @@ pub struct RecoverArguments {
     pub yes: bool,
 }
 
-/// Says what may be lost, asks, and makes the new folder.
+/// Warns about data loss, asks for confirmation, and creates the new data directory.
 pub fn run(
     arguments: &RecoverArguments,
     input: &mut dyn BufRead,
@@ -112,7 +111,7 @@ fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -
     Ok(Exit::Fine)
 }
 
-/// `DIR.recovered`.
+/// Returns the default destination, which is `data_dir` with the suffix `.recovered`.
 fn beside(data_dir: &Path) -> PathBuf {
     // `.` and `..` have no name to extend.
     let data_dir = if data_dir.file_name().is_some() { data_dir } else { &resolved(data_dir) };

@@ -1,7 +1,7 @@
-//! `raft-tui snapshot`: a backup of a cluster in a file, what is in it, and a new cluster from it (`docs/operating/backup.md`).
+//! `raft-tui snapshot` saves, inspects and restores backups. See `docs/operating/backup.md`.
 //!
-//! Kept true: a file is replaced only with `--force`, a folder never; a damaged backup ends with exit code 65.
-//! Not here: how a backup is taken (`session/hub/backups.rs`), the folder that is made of it (`server/host/recovery.rs`).
+//! An existing file is replaced only with `--force`, and a data directory is never replaced. A
+//! damaged backup causes exit code 65.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ use crate::session::{BackupError, BackupSpec, ClusterError, Session};
 use crate::util::text::{sanitize_str, shell_path, shell_word, utc};
 use crate::util::units::size;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui snapshot save monday.backup --endpoints 10.0.0.1:7101
   raft-tui snapshot inspect monday.backup
@@ -32,15 +32,12 @@ pub const EXAMPLE: &str = "Examples:
 
 The exit code is 65 if the backup is damaged. See docs/operating/backup.md.";
 
-/// What to do with a backup.
 #[derive(Clone, Debug, Args)]
 pub struct SnapshotArguments {
-    /// The subcommand.
     #[command(subcommand)]
     pub what: SnapshotCommand,
 }
 
-/// What can be done with backups.
 #[derive(Clone, Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "there is one value, parsed once")]
 pub enum SnapshotCommand {
@@ -63,7 +60,6 @@ pub enum SnapshotCommand {
     Restore(RestoreArguments),
 }
 
-/// Where the backup goes.
 #[derive(Clone, Debug, Args)]
 pub struct SaveArguments {
     /// The file to write, readable only by you; `-` for standard output
@@ -87,7 +83,6 @@ pub struct SaveArguments {
     pub output: OutputArguments,
 }
 
-/// What becomes of a backup.
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArguments {
     /// Backup file
@@ -120,7 +115,7 @@ fn members(text: &str) -> Result<MemberIds, values::ValueError> {
 }
 
 impl SnapshotArguments {
-    /// Whether it takes a cluster.
+    /// Returns whether this is `snapshot save`, the only subcommand that connects to a cluster.
     #[must_use]
     pub const fn is_save(&self) -> bool {
         matches!(self.what, SnapshotCommand::Save(_))
@@ -134,7 +129,7 @@ impl SnapshotArguments {
     }
 }
 
-/// What a backup holds, as a document (`docs/reference/formats.md`, "Backups").
+/// The JSON summary of a backup. See "Backups" in `docs/reference/formats.md`.
 #[derive(Serialize)]
 struct BackupDocument<'a> {
     version: u32,
@@ -218,7 +213,7 @@ pub async fn save(
     tell(&backup, file, output.output, out)
 }
 
-/// Does what takes no cluster.
+/// Runs `snapshot inspect` or `snapshot restore`, which need no cluster.
 pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Fine),
@@ -286,7 +281,7 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
     tell_start(*id, &members, &name, data_dir, out)
 }
 
-/// How the node in a new folder is started.
+/// Prints the command that starts a node in its new data directory.
 pub(super) fn tell_start(
     id: NodeId,
     members: &[NodeId],

@@ -1,5 +1,7 @@
-//! Backups through pipes. A backup is verified by seeking in it, so it passes through a private
-//! temporary file, and a reader only ever receives a complete one.
+//! Lets backups be read from and written to pipes.
+//!
+//! Verifying a backup requires seeking, so the data passes through a private temporary file. As a
+//! result, a pipe only ever receives a complete backup.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -11,7 +13,7 @@ use tempfile::TempDir;
 use crate::storage::backup::MAGIC;
 use crate::util::{durable, input, output};
 
-/// A regular file that stands in for a path if that is a stream.
+/// A backup path, with a temporary file in its place if the path is a stream.
 pub(super) struct Spool {
     named: PathBuf,
     directory: Option<TempDir>,

@@ -1,6 +1,4 @@
-//! `raft-tui status`: the state of a cluster, once, as a table or as JSON (`docs/reference/formats.md`, "Status").
-//!
-//! Not here: the table and the document (`insight/report/`).
+//! `raft-tui status` prints the state of a cluster as a table or as JSON.
 
 use std::io::Write;
 
@@ -16,14 +14,13 @@ use crate::model::ClusterView;
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui status --endpoints 10.0.0.1:7101
   raft-tui status -o json | jq '.cluster.leader'
 
 The exit code is 5 when no node was reached.";
 
-/// Which cluster, and in which form.
 #[derive(Clone, Debug, Default, Args)]
 pub struct StatusArguments {
     #[command(flatten)]
@@ -43,7 +40,7 @@ pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Wr
     Ok(Exit::Fine)
 }
 
-/// Writes `view` in the form that `output` asks for.
+/// Prints a cluster view in the given output format.
 pub fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
     match output {
         Output::Table => {

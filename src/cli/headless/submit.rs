@@ -1,8 +1,7 @@
-//! `raft-tui submit` and `raft-tui read`: one command, one reply.
+//! `raft-tui submit` and `raft-tui read` send one command or query and print the reply.
 //!
-//! Kept true: exit code 0 means that the command was applied, or the key read; an unknown outcome is called unknown; what is
-//! on standard output is a value.
-//! Not here: the syntax of commands, which belongs to the cluster's machine (`machine/command_set.rs`).
+//! Exit code 0 means that the command was applied or the key was read. An unknown outcome is
+//! reported as unknown. Error messages never go to standard output.
 
 use std::io::Write;
 
@@ -20,7 +19,7 @@ use crate::session::Session;
 use crate::session::handle::{AskResult, SessionHandle};
 use crate::util::text::is_safe;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const SUBMIT_EXAMPLE: &str = "Examples:
   raft-tui submit SET city 'New York'
   raft-tui submit INCR hits --via n2
@@ -29,7 +28,7 @@ pub const SUBMIT_EXAMPLE: &str = "Examples:
 Exit codes: 0 applied; 1 not applied, not swapped, or unknown (the message says
 which); 5 no node responded.";
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const READ_EXAMPLE: &str = "Examples:
   raft-tui read city
   raft-tui read LIST user/ -o json
@@ -39,7 +38,6 @@ pub const READ_EXAMPLE: &str = "Examples:
 Exit codes: 0 read; 1 the key does not exist or the read failed (the message
 says which); 5 no node responded.";
 
-/// A command.
 #[derive(Clone, Debug, Default, Args)]
 pub struct SubmitArguments {
     /// SET key value, DELETE key, CAS key expected|NONE new, INCR key (by 1) or INCR key number
@@ -60,7 +58,6 @@ pub struct SubmitArguments {
     pub output: OutputArguments,
 }
 
-/// A query.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ReadArguments {
     /// A key, or LIST and a prefix
@@ -96,7 +93,8 @@ fn parse(
     Grammar::new(commands).parse(&format!("{verb} {via}{}", commands.join_words(words)))
 }
 
-/// Says which character nobody can see in what was pasted. It is sent: scripts may mean it.
+/// Warns about an invisible character in the input. The input is still sent, because the character
+/// may be intentional.
 fn name_hidden(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
     let is_hidden = |c: &char| !c.is_ascii() && !is_safe(c.encode_utf8(&mut [0; 4]));
     match words.iter().flat_map(|word| word.chars()).find(is_hidden) {
@@ -105,7 +103,7 @@ fn name_hidden(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
     }
 }
 
-/// Submits, and prints the reply.
+/// Submits a command and prints the reply.
 pub async fn submit(
     session: Session,
     arguments: &SubmitArguments,
@@ -124,7 +122,7 @@ pub async fn submit(
     tell(&OperationOutcome::of(asked, hand.commands), hand.commands, how, out, err)
 }
 
-/// Reads, and prints the value.
+/// Runs a query and prints the value.
 pub async fn read(
     session: Session,
     arguments: &ReadArguments,
@@ -144,7 +142,7 @@ pub async fn read(
     tell(&outcome, hand.commands, how, out, err)
 }
 
-/// How an outcome is told.
+/// The options for printing an outcome.
 #[derive(Clone, Copy)]
 struct Telling {
     output: Output,
@@ -165,7 +163,8 @@ fn tell(
     match outcome {
         OperationOutcome::Ok { reply, value, .. } if output == Output::Table => match value {
             ReplyValue::Bytes(bytes) if raw => out.write_all(bytes)?,
-            // `value=$(raft-tui read key) && …` must not go on with a sentence as the value.
+            // Use standard error, so that `value=$(raft-tui read key)` does not capture the
+            // message.
             ReplyValue::Missing if is_read => writeln!(err, "{}", commands.print_reply(reply))?,
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
@@ -175,7 +174,7 @@ fn tell(
         OperationOutcome::Info { why, .. } => writeln!(err, "outcome unknown, it may still be applied: {why}")?,
     }
     let is_done = match outcome {
-        // `submit CAS lock NONE me && …` must not go on when somebody else has the lock.
+        // A failed swap exits with an error, so that scripts can use `submit CAS` as a lock.
         OperationOutcome::Ok { swapped: Some(swapped), .. } => *swapped,
         OperationOutcome::Ok { value, .. } => !(is_read && *value == ReplyValue::Missing),
         OperationOutcome::Fail { .. } | OperationOutcome::Info { .. } => false,

@@ -1,7 +1,6 @@
-//! `raft-tui watch`: what happens, and each change of who leads, who runs and whether writes go through.
+//! `raft-tui watch` prints cluster events, and a status line whenever the cluster's health changes.
 //!
-//! Kept true: a slow reader misses lines and is told how many, in their place; the end comes when it is asked for.
-//! Not here: the sentences (`model/narrate.rs`), the lines (`cli/lines.rs`).
+//! If the output is read too slowly, events are dropped and replaced by their count.
 
 use std::io::Write;
 use std::pin::pin;
@@ -23,12 +22,11 @@ use crate::model::{ClusterEvent, ClusterView};
 use crate::session::Session;
 use crate::session::handle::{SessionHandle, is_reached};
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui watch --endpoints 10.0.0.1:7101
   raft-tui watch --jsonl --for 10s | jq 'select(.e == \"status\")'";
 
-/// What to watch, and how long.
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
     /// Same as `-o jsonl`; see docs/reference/formats.md
@@ -56,7 +54,7 @@ impl WatchArguments {
     }
 }
 
-/// Tells what happens until the time is over, the end is wanted, or the cluster is gone.
+/// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
 pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Write, end: &End) -> anyhow::Result<Exit> {
     let (hand, mut happened) = SessionHandle::listening(session);
     let mut view = hand.view.clone();
@@ -85,7 +83,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
             told = happened.recv() => {
                 let Some(told) = told else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
                 teller.tell(&told, &hand.view.borrow(), out)?;
-                // Whatever else is there is written before the reader is woken.
+                // Print all queued events before flushing.
                 while let Ok(told) = happened.try_recv() {
                     teller.tell(&told, &hand.view.borrow(), out)?;
                 }
@@ -107,7 +105,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     }
 }
 
-/// Writes what happens, and remembers what was told before.
+/// Prints events, reports dropped events and collapses repeated events.
 struct EventPrinter {
     form: Form,
     last_number: u64,
@@ -136,10 +134,11 @@ impl EventPrinter {
     }
 }
 
-/// What a change of the cluster is measured by: numbers that rise all the time are not in it.
+/// Returns the state that triggers a new status line when it changes. It excludes counters that
+/// rise constantly.
 fn standing(form: Form, view: &ClusterView) -> Vec<String> {
     let mut standing = vec![insight::standing(view)];
-    // People read the summary alone: it is not repeated for what it does not say.
+    // Only JSON status lines include these details, so text output ignores changes in them.
     if form == Form::Json {
         standing.extend(view.nodes.iter().map(|node| format!("{} {}", node.id, node.run_state.name())));
         standing.extend(view.faults.iter().map(|fault| fault.text.clone()));
@@ -155,14 +154,14 @@ struct StatusLine {
     status: StatusDocument,
 }
 
-/// The state of the cluster in one line.
+/// Formats the state of the cluster as one line.
 fn status_line(form: Form, view: &ClusterView) -> String {
     match form {
         Form::Sentences | Form::AsciiSentences => {
             let masked = if view.session.values_masked { "; values are masked" } else { "" };
             format!("= {}{masked}", form.spell(&summary(view)))
         }
-        // Nothing here can fail to be written.
+        // Serializing plain strings and numbers cannot fail.
         Form::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::for_watch(view) })
             .unwrap_or_default(),
     }

@@ -1,6 +1,4 @@
-//! `raft-tui why`: why writes wait, a node lags or an entry is not committed, and what fixes it.
-//!
-//! Not here: the answers (`insight/`), the document (`insight/report/why.rs`).
+//! `raft-tui why` explains stalled writes, lag or an uncommitted entry, and suggests a fix.
 
 use std::io::Write;
 
@@ -23,7 +21,7 @@ use crate::session::groups::SurveyResult;
 use crate::session::handle::{SessionHandle, is_reached};
 use crate::util::text::shell_word;
 
-/// Shown at the end of the help.
+/// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui why
   raft-tui why n2
@@ -33,7 +31,6 @@ pub const EXAMPLE: &str = "Examples:
 Exit codes: 0 explained; 1 there is no such node or entry; 5 no node was
 reached.";
 
-/// What is to be explained.
 #[derive(Clone, Debug, Default, Args)]
 pub struct WhyArguments {
     /// A node, `leader`, `entry INDEX`, `reads`, `refusals`, `elections`, `failures` or `outage`
@@ -48,7 +45,7 @@ pub struct WhyArguments {
 }
 
 impl WhyArguments {
-    /// What was asked. Members of other engines are named as `view` names them.
+    /// Parses the topic to explain. `view` supplies the member names of other engines.
     pub fn topic(&self, view: &ClusterView) -> Result<Topic, GrammarError> {
         match grammar::parse(&view.with_node_numbers(&format!("why {}", self.about.join(" "))))? {
             Operation::Why(topic) => Ok(topic),
@@ -57,7 +54,7 @@ impl WhyArguments {
     }
 }
 
-/// Adds the problems of all groups to the explanation of the followed one. Returns a prefix for its message.
+/// Adds the problems of all Raft groups to an explanation. Returns a prefix for its message.
 fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
     let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
     let list = match list {
@@ -82,7 +79,7 @@ fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) ->
     headline.map(|headline| format!("{headline}; {followed}")).unwrap_or(followed)
 }
 
-/// Writes the answer.
+/// Prints the explanation.
 pub async fn run(
     session: Session,
     groups: Groups,

@@ -1,7 +1,7 @@
-//! `raft-tui node`: one node in one process, for `raft-tui attach` and other consoles.
+//! `raft-tui node` runs one node of a cluster.
 //!
-//! The node prints its listen addresses on standard error, and shuts down cleanly within seconds
-//! of a signal.
+//! The node prints its listen addresses on standard error, and shuts down cleanly within seconds of
+//! a signal.
 
 mod file;
 mod settings;
@@ -35,10 +35,10 @@ pub use settings::NodeArguments;
 use settings::Settings;
 pub(super) use settings::{DEFAULT_CLUSTER_NAME, cluster_name};
 
-/// How long consoles can still learn of a panic before the process exits.
+/// The delay between a panic and the exit, during which consoles can be notified.
 const LAST_WORDS: Duration = Duration::from_millis(1_500);
 
-/// Checks a settings file as a start would. Returns whether the first start still needs `--bootstrap`.
+/// Runs the startup checks on a settings file. Returns whether the node still needs `--bootstrap`.
 pub(super) fn check_file(path: &Path) -> anyhow::Result<bool> {
     let settings = NodeArguments::with_file(path).settings()?;
     settings.check_paths(Some(path))?;
@@ -47,19 +47,19 @@ pub(super) fn check_file(path: &Path) -> anyhow::Result<bool> {
     Ok(is_new)
 }
 
-/// One thread for the protocol and its connections: what they hand to each other wakes no other thread. The disk, a slow machine
-/// and consoles have threads of their own.
+/// Builds a single-threaded runtime, so that Raft and its connections exchange messages without
+/// waking another thread. Storage, slow state machines and consoles use separate threads.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting the runtime")
 }
 
-/// Runs a node until it is asked to end, or ends by itself.
+/// Runs a node until it receives a termination signal or halts.
 pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     supervisor::warn_of_unknown_variables();
     let from_file = arguments.config.is_some();
     let settings = match arguments.settings() {
         Ok(settings) => settings,
-        // On the command line alone, it is the command line that makes no sense.
+        // Without a settings file, an invalid setting is a usage error.
         Err(error @ (ConfigError::Missing(_) | ConfigError::Value { .. })) if !from_file => {
             say(&format!("raft-tui: {error}"));
             return Ok(Exit::Usage);
@@ -124,7 +124,7 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
             Ended::Halted { message: why, reason: trouble } => {
                 let is_removed = trouble == HaltReason::Removed;
                 say(&if is_removed { format!("raft-tui: {why}") } else { format!("raft-tui: {id} halted: {why}") });
-                // For a process a disk that failed on purpose is a disk that failed.
+                // An injected disk failure gets the same exit code as a real one.
                 if trouble == HaltReason::Injected { Exit::Io } else { Exit::of_trouble(trouble) }
             }
         })
@@ -154,12 +154,12 @@ fn tell_warnings(host: &Host) {
     }
     if let Some(to_do) = host.join_instructions() {
         tracing::info!("{to_do}");
-        // Nobody is left to tell when standard output is closed.
+        // A closed standard output must not stop the node.
         let _ = writeln!(io::stdout(), "{to_do}");
     }
 }
 
-/// Opens the log again at each SIGHUP or SIGUSR1: whoever has put the file aside, as logrotate does, gets a new one.
+/// Reopens the log file on each SIGHUP or SIGUSR1, as logrotate expects.
 async fn reopen_log(telemetry: &Telemetry, log_file: &Path, [mut hangup, mut user]: [Signal; 2]) -> Infallible {
     loop {
         tokio::select! {
@@ -174,17 +174,17 @@ async fn reopen_log(telemetry: &Telemetry, log_file: &Path, [mut hangup, mut use
     }
 }
 
-/// How urgently the node is asked to end.
+/// The kind of shutdown that has been requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Urged {
     Never,
-    /// SIGTERM: a leader may hand over first.
+    /// The first SIGTERM was received. A leader may transfer its leadership before it stops.
     Once,
-    /// A second signal, one from a keyboard, or the end of its parent.
+    /// A second signal or a keyboard signal was received, or the parent process has exited.
     Again,
 }
 
-/// Listens to what asks the node to end. Must be called within a tokio runtime.
+/// Listens for shutdown requests. Must be called within a tokio runtime.
 fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>> {
     let mut signals = Signals::listen(signals::SERVICE_TERMINATION_SIGNALS).context("installing signal handlers")?;
     let orphaned = die_with_parent.then(orphaned).transpose().context("watching standard input")?;
@@ -211,18 +211,19 @@ fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>>
     Ok(urged)
 }
 
-/// Ready when standard input is closed. A thread of its own: a read of it cannot be given up.
+/// Returns a receiver that completes when standard input is closed. The read runs on a separate
+/// thread, because it cannot be canceled.
 fn orphaned() -> io::Result<tokio::sync::oneshot::Receiver<()>> {
     let (tell, told) = tokio::sync::oneshot::channel();
     std::thread::Builder::new().name("parent".into()).spawn(move || {
-        // An error is an end too.
+        // A read error counts as the end of the input.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
         let _ = tell.send(());
     })?;
     Ok(told)
 }
 
-/// A node that panics anywhere has a mistake in it and must not go on; consoles are told first if that is still possible.
+/// Makes a panic on any thread exit the process, after a short delay to notify consoles.
 fn end_after_panics() {
     let tell = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -238,11 +239,12 @@ fn end_after_panics() {
 
 fn say(line: &str) {
     let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
-    // Nobody is left to tell when standard error is closed.
+    // A failure to write to standard error cannot be reported.
     let _ = writeln!(io::stderr(), "{}", super::lines::Form::for_people().spell(&line));
 }
 
-/// Written beside and renamed: whoever sees the file sees all of it.
+/// Writes the node's addresses to a file. The file is renamed into place, so it is never seen
+/// incomplete.
 fn tell_ready(file: &Path, host: &Host, monitoring: Option<&Monitoring>, id: u64) -> io::Result<()> {
     let ready = json!({
         "version": VERSION,

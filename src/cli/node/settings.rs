@@ -201,7 +201,8 @@ impl NodeArguments {
         ]
     }
 
-    /// Reads the settings file, if there is one, combines it with the flags and validates the result.
+    /// Reads the settings file, if there is one, combines it with the flags and validates the
+    /// result.
     pub(super) fn settings(&self) -> Result<Settings, ConfigError> {
         let file = self.config.as_deref().map(NodeFile::read).transpose()?.unwrap_or_default();
         let sources = Sources { flags: self, file: &file };

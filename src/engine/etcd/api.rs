@@ -1,4 +1,4 @@
-//! gRPC calls to one member, for all that goes beyond polling: keys, membership and maintenance.
+//! A gRPC client for the key-value, membership and maintenance calls of one etcd member.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
 use crate::util::sync::lock;
 
-/// The most connections that are kept open between calls.
+/// The maximum number of idle connections to keep open.
 const IDLE_MAX: usize = 64;
 
 pub(super) const STATUS: &str = "Maintenance/Status";
@@ -25,7 +25,7 @@ const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Api {
     pub(super) member: Arc<Member>,
     idle: Arc<Mutex<Vec<Channel>>>,
-    /// The ids of the only cluster and member that may receive calls.
+    /// The cluster ID and member ID that the server must have to receive calls.
     expected: Option<(u64, u64)>,
 }
 
@@ -39,7 +39,8 @@ impl From<SourceError> for RequestError {
 
 impl From<GrpcStatus> for RequestError {
     fn from(status: GrpcStatus) -> Self {
-        // Other errors leave the outcome open. Even "database space exceeded" can follow a write that was applied.
+        // After any other error the outcome is unknown. Even "database space exceeded" can follow
+        // an applied write.
         let is_refused = matches!(status.code, INVALID_ARGUMENT | PERMISSION_DENIED | UNAUTHENTICATED)
             || status.message == "raft proposal dropped";
         Self { maybe_acted: !is_refused, why: safe(&status.message) }
@@ -51,7 +52,7 @@ impl Api {
         Self { member: Member::new(cluster, address), idle: Arc::default(), expected: None }
     }
 
-    /// Restricts calls to one member. Each is then sent on a connection on which that member has just identified itself.
+    /// Returns a client that verifies the server's IDs before each call, on the same connection.
     pub(super) fn expecting(&self, cluster_id: u64, member_id: u64) -> Self {
         Self { expected: Some((cluster_id, member_id)), ..self.clone() }
     }
@@ -91,7 +92,7 @@ impl Api {
         let reply =
             self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), within).await?;
         let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
-            // Its advice is about logging in, and does not apply to the permissions on a key.
+            // The advice about logging in does not apply when access to a key is denied.
             error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
             _ => status.into(),
         })?;
@@ -114,7 +115,8 @@ impl Api {
         reply
     }
 
-    /// Calls a method that takes nothing and streams its reply. `within` limits each pause.
+    /// Calls a streaming method with an empty request. The timeout applies to each gap in the
+    /// stream.
     pub(super) async fn stream(
         &self,
         method: &str,

@@ -1,4 +1,5 @@
-//! Reads one top-level bucket of a bbolt database, the format of etcd's snapshots. A damaged file gives an error.
+//! Reads one top-level bucket of a bbolt database, the format of etcd's snapshots. A damaged file
+//! gives an error.
 
 use std::fs::File;
 use std::io;
@@ -19,10 +20,10 @@ const META_TRANSACTION: u64 = HEADER + 48;
 const BRANCH: u64 = 1;
 const LEAF: u64 = 2;
 
-/// Longer keys and values are cut off. A member is far smaller, and so is the key at the start of a stored revision.
+/// Keys and values are truncated to this size. Member records and etcd keys are far smaller.
 const READ_BYTES_MAX: u64 = 16 << 10;
 
-/// More values than a small bucket has.
+/// The maximum number of values that [`values`] returns.
 const VALUES_MAX: usize = 4_096;
 
 /// An offset in the file, and a length.
@@ -47,14 +48,16 @@ impl Database<'_> {
         Ok(self.bytes((at, length))?.iter().rfold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
-    /// The offset of the page whose number is stored at `at`. It is small enough that adding to it cannot overflow.
+    /// Reads the page number at `at`, and returns the page's offset. The offset is bounded so that
+    /// later additions cannot overflow.
     fn page(&self, at: u64) -> io::Result<u64> {
         self.number(at, 8)?.checked_mul(self.page_size).filter(|offset| *offset < 1 << 62).ok_or_else(damaged)
     }
 
     /// Visits the keys and values in the tree below a page, in the order of the keys.
     fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
-        // A cycle of pages would have more elements than fit into the file.
+        // Limit the number of elements by the file size, so that a cycle of pages ends with an
+        // error.
         let (mut pages, mut budget) = (vec![root], self.file.metadata()?.len() / HEADER);
         while let Some(page) = pages.pop() {
             let (flags, count) = (self.number(page + 8, 2)?, self.number(page + 10, 2)?);
@@ -80,7 +83,8 @@ pub fn values(file: &File, bucket: &str) -> io::Result<Vec<Vec<u8>>> {
     Ok(values)
 }
 
-/// Visits the keys and values of a bucket in order. `visit` returns `None` for a pair that is invalid.
+/// Visits the keys and values of a bucket in order. `visit` returns `None` for a pair that is
+/// invalid.
 pub(super) fn for_each(file: &File, bucket: &str, mut visit: impl FnMut(&[u8], &[u8]) -> Option<()>) -> io::Result<()> {
     let mut database = Database { file, page_size: 0 };
     database.page_size = database.number(META_PAGE_SIZE, 4)?;

@@ -1,4 +1,4 @@
-//! The calls by which an etcd member is polled. None adds an entry to the log, except a login with a password.
+//! Polls an etcd member. No call adds a log entry, except a login with a password.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,21 +26,22 @@ const POSITION_EVERY: Duration = Duration::from_millis(500);
 const HEALTH_EVERY: Duration = Duration::from_secs(1);
 const MEMBERS_EVERY: Duration = Duration::from_secs(5);
 
-/// A page of metrics costs a member ten times as much as the other calls.
+/// Metrics are polled rarely, because they cost the server ten times as much as other calls.
 const METRICS_EVERY: Duration = Duration::from_secs(5);
-/// Without the probe, only the counters show a link that is cut in one direction.
+/// The metrics interval if `/health` cannot be used. Only the metrics then reveal a one-way link
+/// failure.
 const METRICS_WITHOUT_PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// The intervals of a session that injects faults.
+/// Sessions that inject faults poll at these shorter intervals.
 const FAST_POSITION_EVERY: Duration = Duration::from_millis(125);
 const FAST_METRICS_EVERY: Duration = Duration::from_millis(500);
 
 const CALL_WITHIN: Duration = Duration::from_secs(2);
 const METRICS_WITHIN: Duration = Duration::from_secs(4);
-/// etcd gives up on the read after seven seconds.
+/// This timeout exceeds the seven seconds after which etcd's own health check gives up.
 const HEALTH_WITHIN: Duration = Duration::from_secs(10);
 
-/// Checking a password is expensive for the server, so a rejected one is not tried again sooner.
+/// The delay before a rejected password is retried. Password checks are expensive for the server.
 const LOGIN_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// How long a poll waits with the shared token before it also tries a login at the member itself.
@@ -58,12 +59,12 @@ pub(super) const UNAUTHENTICATED: u32 = 16;
 const IF_SILENT: &str =
     ": it is frozen, overloaded, or waiting for a majority after a restart (--metrics-port shows which)";
 
-/// What the calls to all members share.
+/// The state shared by the connections to all members.
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
-    /// A token is valid on all members.
+    /// The login is shared, because a token is valid on all members.
     login: Mutex<Login>,
-    /// Where to log in if the member itself refuses, as a learner does.
+    /// Fallback addresses for logging in, needed because learners refuse logins.
     login_addresses: Vec<String>,
     /// The newest member list.
     pub(super) members: watch::Sender<Vec<ListedMember>>,
@@ -71,23 +72,23 @@ pub(super) struct Cluster {
 
 enum Login {
     Needed,
-    /// `None`: the cluster has authentication turned off.
+    /// Holds the token, or `None` if the cluster has authentication turned off.
     Done(Option<String>),
     Rejected(SourceError, Instant),
 }
 
-/// What the calls to one member share.
+/// The state shared by all calls to one member.
 pub(super) struct Member {
     pub(super) cluster: Arc<Cluster>,
     pub(super) address: String,
-    /// Its id and version, once a call has shown them.
+    /// The member's ID, once a reply has included it.
     id: watch::Sender<Option<String>>,
     version: watch::Sender<Option<String>>,
     has_probe: AtomicBool,
-    /// Whether several members have responded at its address.
+    /// Whether several members have responded at this address.
     is_shared: AtomicBool,
     election_timeout_us: AtomicU64,
-    /// When its client port last responded.
+    /// When the member's client port last responded.
     responded_at: watch::Sender<Option<Instant>>,
 }
 
@@ -103,16 +104,16 @@ enum Kind {
 struct Call {
     kind: Kind,
     member: Arc<Member>,
-    /// The same member with a login that no other member shares.
+    /// A second client for this member, with a separate login.
     separate: Arc<Member>,
     channel: Channel,
     /// Another port that serves the same page, to try if `channel` does not connect.
     alternative: Option<Channel>,
     symptoms: Symptoms,
     is_first: bool,
-    /// For the probe: whether the member is known to answer it without writing to the log.
+    /// Whether `/health` is known not to write to the member's log.
     is_harmless: bool,
-    /// For `Status`: the applied index in the previous reply.
+    /// The applied index in the previous `Status` reply.
     applied: Option<u64>,
 }
 
@@ -175,7 +176,8 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
         let (channel, alternative) = match kind {
             Kind::Status | Kind::MemberList => (Channel::new(options, address, Protocol::Grpc, IF_SILENT), None),
             Kind::Metrics | Kind::Health if options.metrics_port.is_some() => {
-                // kubeadm and k3s serve this port without TLS, and only to their own machine.
+                // kubeadm and k3s serve the metrics port without TLS, and only on the loopback
+                // address.
                 let metrics = http(options.metrics_port).without_tls();
                 let is_elsewhere =
                     options.addresses.iter().all(|it| address::is_loopback(it)) && !address::is_loopback(address);
@@ -228,7 +230,7 @@ impl Member {
         self.responded_at.borrow().is_none_or(|at| at.elapsed() > CALL_WITHIN * 3 / 4)
     }
 
-    /// The token for this member, after logging in if there is none or the server has rejected `expired`.
+    /// Returns the auth token. Logs in first if there is no token, or if it equals `expired`.
     pub(super) async fn token(
         &self,
         channel: &mut Channel,
@@ -246,7 +248,8 @@ impl Member {
         let reply = self.cluster.authenticate(channel, &request).await?;
         let token = match reply.message()? {
             Ok(message) => Some(AuthenticateResponse::decode(message).map_err(SourceError::malformed)?.token),
-            // Since 3.6, a learner refuses the login with the same code.
+            // Check the message too, because since etcd 3.6 a learner refuses logins with the same
+            // code.
             Err(status) if status.code == FAILED_PRECONDITION && status.message.contains("not enabled") => None,
             Err(status) => {
                 let error = self.refusal(&status);
@@ -271,7 +274,8 @@ impl Member {
         let mut token = self.token(channel, None).await;
         let mut is_renewed = false;
         loop {
-            // Many clusters answer without a login, so a failed one is only reported if the call is refused.
+            // Many clusters need no login, so a login error is reported only if the call is also
+            // refused.
             let present = token.as_ref().ok().and_then(Option::as_deref);
             let metadata: Vec<_> = present.iter().map(|token| ("token", *token)).collect();
             let reply = channel.unary(method, request, &metadata, within).await?;
@@ -283,7 +287,8 @@ impl Member {
                 .as_ref()
                 .is_some_and(|it| it.code == UNAUTHENTICATED || it.message.contains("revision of auth store is old"));
             match (status.map(|status| status.code), present.map(str::to_owned)) {
-                // The login may have reached a member of another cluster, which has authentication turned off.
+                // The login may have reached a member of another cluster, which has authentication
+                // turned off.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
                     (token, is_renewed) = (self.token(channel, Some("")).await, true);
                 }
@@ -298,7 +303,7 @@ impl Member {
         }
     }
 
-    /// Where to poll a member that advertises these client URLs.
+    /// Chooses the address to poll from a member's advertised client URLs.
     pub(super) fn address_among(&self, urls: &[String]) -> Option<String> {
         let options = &self.cluster.options;
         let scheme = if options.tls.is_some() { "https://" } else { "http://" };
@@ -307,12 +312,12 @@ impl Member {
         if let Some(given) = valid.iter().find_map(|it| self.cluster.given(it)) {
             return Some(given.clone());
         }
-        // Another machine's loopback address would lead to this one.
+        // The loopback address of a remote member would connect to the local machine.
         valid.retain(|it| !options.no_discover && (!address::is_loopback(it) || address::is_loopback(&self.address)));
         valid.into_iter().min_by_key(|it| address::is_loopback(it)).map(str::to_owned)
     }
 
-    /// A password or a token goes to a discovered address only over TLS.
+    /// Returns the credentials, unless they would be sent to a discovered address without TLS.
     fn credentials(&self) -> Option<&Credentials> {
         let options = &self.cluster.options;
         options.credentials.as_ref().filter(|_| options.tls.is_some() || self.cluster.given(&self.address).is_some())
@@ -344,11 +349,13 @@ impl Call {
         method: &str,
         parse: impl Fn(&[u8]) -> Result<SourceReading, SourceError>,
     ) -> Result<SourceReading, SourceError> {
-        // Only one call logs in at a time, so members that have responded go before any that may hang.
+        // Logins run one at a time. Let responsive members go first, so that a hung member cannot
+        // block them.
         if std::mem::take(&mut self.is_first) && self.member.credentials().is_some() {
             let _ = timeout(SEPARATE_LOGIN_AFTER, self.member.responded_at.subscribe().wait_for(Option::is_some)).await;
         }
-        // A token names a log index, and a member waits until it has applied that. In another cluster, it may never do so.
+        // A member blocks until it has applied the log index in a token. A member of another
+        // cluster may never reach that index, so also try a separate login.
         let with_separate_login = async {
             self.separate.credentials()?;
             sleep(SEPARATE_LOGIN_AFTER).await;
@@ -365,7 +372,7 @@ impl Call {
         };
         match reply.message()? {
             Ok(message) => Ok(reply.complete(parse(message)?)),
-            // That is normal, and the voters list the members.
+            // Learners always refuse `MemberList`. The voters supply the list instead.
             Err(status) if self.kind == Kind::MemberList && status.message.contains("learner") => {
                 Ok(SourceReading::default())
             }
@@ -383,8 +390,9 @@ impl Call {
         Ok(reading)
     }
 
-    /// Asks a busy member twice, because only two replies in quick succession tie a revision closely to an index.
-    /// A slow reply is returned at once, since it may be the first to show another cluster.
+    /// Calls `Status`. A busy member is called twice, because matching a revision to a log index
+    /// needs two replies in quick succession. A slow first reply is returned immediately, since it
+    /// may reveal another cluster.
     async fn status(&mut self) -> Result<SourceReading, SourceError> {
         let before = self.applied;
         let began = Instant::now();
@@ -424,7 +432,8 @@ impl Call {
         Ok(reply.complete(reading))
     }
 
-    /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned on.
+    /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned
+    /// on.
     async fn check_harmless(&mut self) -> Result<(), SourceError> {
         let mut versions = self.member.version.subscribe();
         let known = timeout(CALL_WITHIN, versions.wait_for(Option::is_some)).await;
@@ -449,7 +458,7 @@ impl Call {
         self.member.has_probe.store(harmless.is_ok(), Ordering::Relaxed);
         harmless?;
         let reply = self.channel.get("/health", HEALTH_WITHIN).await;
-        // The process may come back with other flags.
+        // Check again after a reconnect, because etcd may have restarted with other flags.
         self.is_harmless = reply.as_ref().is_ok_and(|reply| !reply.is_new_connection);
         match reply {
             Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
@@ -495,7 +504,8 @@ impl Call {
         }
     }
 
-    /// Reconnects until the member that the other calls reach responds. If it never does, it has been replaced.
+    /// Makes the call, and reconnects until the expected member responds. If all attempts reach
+    /// another member, the expected member is assumed to have been replaced.
     async fn call_same_member(&mut self) -> Result<SourceReading, SourceError> {
         let mut reading = self.call_either_port().await?;
         for _ in 0..RECONNECTS {
@@ -507,7 +517,8 @@ impl Call {
             self.member.is_shared.fetch_or(former.member != reading.member, Ordering::Relaxed);
         }
         reading.is_shared_address = self.member.is_shared.load(Ordering::Relaxed);
-        // The probe's reply has no id, so its failure may be that of another member.
+        // `/health` replies have no member ID, so a failure at a shared address cannot be
+        // attributed.
         reading.probe.take_if(|probe| probe.is_err() && reading.is_shared_address);
         Ok(reading)
     }
@@ -531,7 +542,7 @@ impl Call {
             member.id.send_replace(reading.member.clone());
             member.responded_at.send_replace(Some(Instant::now()));
         }
-        // Members that share a host cannot share the other port.
+        // If members share a host, the separate HTTP or metrics port belongs to only one of them.
         if member.id.borrow().as_ref().zip(reading.member.as_ref()).is_some_and(|(known, id)| known != id) {
             return Err(SourceError::new(ConnectFailure::Other, "a different member responded on that port").lasting());
         }

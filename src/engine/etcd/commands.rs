@@ -1,4 +1,4 @@
-//! The `etcdctl` commands that plans and next steps show.
+//! Builds the `etcdctl` commands that appear in plans and advice.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use crate::engine::kind::EngineOptions;
 use crate::model::{Cause, Procedure, Repair};
 use crate::util::text::{absolute_shell_path, shell_word};
 
-/// For commands whose time grows with the database. `etcdctl` gives up after five seconds by default.
+/// The timeout flag for commands that are slow on large databases. The default is five seconds.
 pub(super) const LONG_TIMEOUT: &str = "--command-timeout 15m";
 
 const RENEW: &str = "renew the certificate of {node}; etcd reads the new files without a restart";
@@ -49,7 +49,8 @@ const FIXES: [(Cause, &str); 10] = [
     ),
 ];
 
-/// A command with this console's certificates and user. `address` and `arguments` must already be quoted.
+/// Builds an `etcdctl` command with this console's certificates and user. `address` and `arguments`
+/// must already be quoted.
 pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -> String {
     let scheme = if options.tls.is_some() { "https" } else { "http" };
     let mut settings = vec![("--endpoints", VARIABLES.endpoints, format!("{scheme}://{address}"))];

@@ -1,4 +1,4 @@
-//! etcd members that the console starts.
+//! Configures the etcd processes that `--engine etcd` starts.
 
 use std::io;
 use std::net::SocketAddr;

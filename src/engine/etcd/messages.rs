@@ -1,4 +1,5 @@
-//! The fields of etcd's protobuf messages (`etcdserverpb`) that the console uses. Others are skipped when decoding.
+//! The fields of etcd's protobuf messages (`etcdserverpb`) that the console uses. Others are
+//! skipped when decoding.
 
 use bytes::Bytes;
 use prost::Message;
@@ -17,7 +18,7 @@ pub(super) struct ResponseHeader {
     pub(super) raft_term: u64,
 }
 
-/// It leaves out `raftTerm` (6), which lags behind the current term on a candidate.
+/// The field `raftTerm` (6) is omitted, because it is outdated on a candidate.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct StatusResponse {
     #[prost(message, optional, tag = "1")]
@@ -36,19 +37,20 @@ pub(super) struct StatusResponse {
     pub(super) errors: Vec<String>,
     #[prost(int64, tag = "9")]
     pub(super) db_size_in_use: i64,
-    /// From 3.6 on.
+    /// Reported since etcd 3.6.
     #[prost(int64, tag = "12")]
     pub(super) db_size_quota: i64,
 }
 
 impl StatusResponse {
-    /// etcd reads the revision, then the commit index, then the applied index. So the lower bound must come from an earlier reply.
+    /// Returns the revision with bounds on its log index. etcd reads the applied index after the
+    /// revision, so the lower bound must come from an earlier reply.
     pub(super) fn revision_after(&self, applied_before: u64) -> Option<RevisionSample> {
         RevisionSample::new(applied_before, self.header?.revision.try_into().ok()?, self.raft_index)
     }
 }
 
-/// The field that all unary replies start with. A few leave it empty.
+/// Decodes only the header of any unary reply. A few replies have no header.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct AnyResponse {
     #[prost(message, optional, tag = "1")]
@@ -161,7 +163,7 @@ pub(super) struct DeleteResponse {
     pub(super) deleted: i64,
 }
 
-/// Tests for equality, which is the default.
+/// A transaction condition. The operator field is omitted, and defaults to equality.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Compare {
     #[prost(int32, tag = "2")]

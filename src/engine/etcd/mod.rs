@@ -1,4 +1,4 @@
-//! etcd. Watching it only reads: `docs/guide/etcd.md` lists those calls, and why others are avoided.
+//! The etcd engine. Watching uses only the read-only calls listed in `docs/guide/etcd.md`.
 
 mod api;
 pub mod bolt;

@@ -1,4 +1,5 @@
-//! Probes a member's peer port. It shows the peer certificate, and it responds while the client port waits for a majority.
+//! Probes a member's peer port, which presents the peer certificate and responds even without a
+//! majority.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,8 @@ use crate::transport::net::BoxFuture;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// etcd logs a warning for each handshake with a client certificate of another CA, so probes are rare.
+/// etcd logs a warning for each handshake with a client certificate of another CA, so probes are
+/// rare.
 const INTERVAL: Duration = Duration::from_mins(10);
 const TROUBLED_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -47,7 +49,8 @@ impl PeerPort {
         Self { member, last: None }
     }
 
-    /// The member's peer URL. If no member can list it, this is the default port beside a default client port.
+    /// Returns the member's peer URL. Without a member list, port 2380 is assumed if the client
+    /// port is 2379.
     async fn url(&self) -> Option<String> {
         let Member { cluster, address, .. } = &*self.member;
         let mut lists = cluster.members.subscribe();
@@ -63,10 +66,11 @@ impl PeerPort {
         listed.map(|member| member.peer_address.clone()).or(default)
     }
 
-    /// Connects to a peer URL, which shows its certificate if it uses TLS, and otherwise its cluster id.
+    /// Connects to a peer URL. The reply has the certificate with TLS, and the cluster ID without
+    /// TLS.
     async fn contact(&self, url: &str) -> Result<Reply, SourceError> {
         let peer = authority(url);
-        // Another machine's loopback address would lead to this one.
+        // The loopback address of a remote member would connect to the local machine.
         let is_elsewhere = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
         if is_elsewhere || address::check(peer, Purpose::Connect).is_err() {
             return Err(SourceError::new(ConnectFailure::Other, "its address cannot be used from here"));
@@ -78,8 +82,8 @@ impl PeerPort {
         channel.without_tls().get("/members", TIMEOUT).await
     }
 
-    /// Finds the member's real peer URL after the listed one has failed. Another member's URL must work, or else the failure
-    /// may be due to this machine's network.
+    /// Guesses the member's actual peer URL after the listed URL has failed. Another member's URL
+    /// must be reachable, to rule out a local network problem.
     async fn find_elsewhere(&self, listed: &str) -> Option<String> {
         let members = self.member.cluster.members.borrow().clone();
         let id = self.member.id()?;
@@ -115,7 +119,8 @@ impl PeerPort {
             Some(expired) if certificate.days_left < 0 => reading.problems.push((Cause::PeerCertificate, expired)),
             warning => reading.certificate_warning = warning,
         }
-        // With --peer-auto-tls neither the host nor the issuer is verified, so they only explain silence.
+        // A wrong host or issuer is reported only for an unresponsive member, because
+        // --peer-auto-tls verifies neither.
         if is_silent {
             let flaw = if let Some((_, expired)) = reading.problems.first() {
                 Some(expired.clone())

@@ -1,6 +1,7 @@
-//! Parses etcd's replies into readings. Pure.
+//! Pure functions that parse etcd's replies into readings.
 //!
-//! Ids are hexadecimal in `raft.status` and in metrics, and decimal elsewhere. Readings have them as `etcdctl` prints them.
+//! IDs are hexadecimal in `raft.status` and in metrics, and decimal elsewhere. Readings always use
+//! hexadecimal, as `etcdctl` does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,25 +22,25 @@ use crate::raft::event::ProgressMode;
 /// The election timeouts that etcd accepts, in milliseconds.
 const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
 
-/// More peers than a process has had, removed ones included.
+/// The maximum number of peers in a metrics page, including removed peers.
 const PEERS_MAX: usize = 4_096;
 
 /// A member closes a peer's stream after this much silence.
 const STREAM_TIMEOUT_US: u64 = 5_000_000;
 
-/// More buckets than any histogram has.
+/// The maximum number of histogram buckets that are read.
 const BUCKETS_MAX: usize = 64;
 
 #[derive(Deserialize)]
 struct Vars {
     #[serde(rename = "raft.status")]
     status: Option<RaftStatus>,
-    /// Only single flags are taken from it, because others may hold secrets.
+    /// The server's command line. It may contain secrets, so only specific flags are extracted.
     #[serde(default)]
     cmdline: Vec<String>,
 }
 
-/// It leaves out `applied`, which runs ahead of what the state machine has applied.
+/// The field `applied` is omitted, because it runs ahead of the state machine.
 #[derive(Deserialize)]
 struct RaftStatus {
     id: String,
@@ -68,7 +69,7 @@ struct Health {
     reason: String,
 }
 
-/// An id; zero means nobody.
+/// Formats a member ID. Returns `None` for zero, which means no member.
 fn id(number: u64) -> Option<String> {
     (number != 0).then(|| format!("{number:x}"))
 }
@@ -81,7 +82,8 @@ fn at_most(count: usize) -> Result<(), SourceError> {
     if count > MEMBERS_MAX { Err(SourceError::malformed(format!("it lists {count} members"))) } else { Ok(()) }
 }
 
-/// The value of a flag on a Go command line: `--name=value`, `--name value`, or the same with one dash.
+/// The value of a flag on a Go command line: `--name=value`, `--name value`, or the same with one
+/// dash.
 fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
     cmdline.iter().enumerate().rev().find_map(|(at, word)| {
         let rest = word.strip_prefix('-')?.trim_start_matches('-').strip_prefix(name)?;
@@ -89,7 +91,7 @@ fn flag<'a>(cmdline: &'a [String], name: &str) -> Option<&'a str> {
     })
 }
 
-/// `GET /debug/vars`.
+/// Parses the reply to `GET /debug/vars`.
 pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     let Vars { status, cmdline } = serde_json::from_slice(body).map_err(|error| {
         // serde's own message would quote the value, which may be part of the command line.
@@ -121,7 +123,8 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         })
     };
     let leads = role == Role::Leader;
-    // From 3.6 on, the leader's own `match` rises only after its sync, so its followers may be further.
+    // Take the highest `match` of all members. Since etcd 3.6, the leader's own value rises only
+    // after its disk sync.
     let sent = status.progress.values().map(|progress| progress.match_index).max();
     let position = RaftPosition {
         term: Some(status.term),
@@ -164,7 +167,8 @@ fn alarm(name: &str, member: Option<String>) -> ClusterAlarm {
     ClusterAlarm { kind, member, text: format!("alarm {name}{meaning}") }
 }
 
-/// The message of `Maintenance/Status`. Alarms come from here, because listing them would add an entry to the log.
+/// Parses a `Maintenance/Status` reply. Alarms are read from this reply, because listing them would
+/// add a log entry.
 pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
     let status = StatusResponse::decode(message).map_err(SourceError::malformed)?;
     let reading = answered_by(status.header)?;
@@ -193,12 +197,12 @@ pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
     })
 }
 
-/// The revision in a message of `Maintenance/Status`, given the applied index in the previous one.
+/// Extracts the revision from a `Status` reply, given the applied index of the previous reply.
 pub(super) fn revision(message: &[u8], applied_before: u64) -> Option<RevisionSample> {
     StatusResponse::decode(message).ok()?.revision_after(applied_before)
 }
 
-/// The message of `Cluster/MemberList`. `address` picks where to poll a member from its client URLs.
+/// Parses a `Cluster/MemberList` reply. `address` chooses among a member's client URLs.
 pub fn member_list(
     message: &[u8],
     address: impl Fn(&[String]) -> Option<String>,
@@ -231,7 +235,7 @@ pub fn member_list(
     Ok(SourceReading { members: Some(members.collect()), ..answered_by(list.header)? })
 }
 
-/// `GET /metrics`, read at `now_unix_ms`.
+/// Parses a reply to `GET /metrics` that was received at `now_unix_ms`.
 pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceError> {
     let page = str::from_utf8(body).map_err(|_| SourceError::malformed("it is not text"))?;
     let (mut reading, mut counters) = (SourceReading::default(), CounterSample::default());
@@ -269,7 +273,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             _ => {}
         }
     }
-    // Names are sorted, so a page that was cut off before the server's metrics lacks this one, and perhaps some traffic.
+    // Metrics are sorted by name, so a page without `has_leader` may also lack traffic counters.
     if has_leader.is_none() || !page.ends_with('\n') {
         return Err(SourceError::malformed("it is truncated, or has none of etcd's metrics"));
     }
@@ -279,19 +283,20 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     counters.uptime_us = counters.started_unix_ms.and_then(|ms| now_unix_ms.checked_sub(ms)?.checked_mul(1_000));
     counters.syncs = Some(syncs).filter(|syncs| syncs.buckets.last().is_some_and(|(bound, _)| bound.is_infinite()));
     counters.traffic = Some(traffic);
-    // A member that waits for a majority after a restart answers only here.
+    // A restarted member that is waiting for a majority serves only its metrics, so derive its role
+    // from them.
     reading.position =
         (has_leader == Some(0)).then(|| RaftPosition { reports_leader: true, ..RaftPosition::of(Role::Follower) });
     Ok(SourceReading { counters: Some(counters), database: size.map(|bytes| (bytes, in_use)), ..reading })
 }
 
-/// `GET /health`, whatever its status code.
+/// Parses the reply to `GET /health`, regardless of its status code.
 pub fn health(body: &[u8]) -> Result<SourceReading, SourceError> {
     let Health { health, reason } =
         serde_json::from_slice(body).map_err(|_| SourceError::malformed("it is not a health report"))?;
     let (probe, alarms) = match reason.strip_prefix("ALARM ") {
         _ if health == "true" => (Some(Ok(())), Vec::new()),
-        // etcd stops at an alarm, before it tries the read.
+        // If an alarm is active, etcd skips the test read.
         Some(name) => (None, vec![alarm(name, None)]),
         None => (Some(Err(reason)), Vec::new()),
     };

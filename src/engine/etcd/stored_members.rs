@@ -1,4 +1,4 @@
-//! Finds the other members in the files of a local member, for the case that it is down.
+//! Finds the addresses of the other members in the files of a local member that may be down.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -25,7 +25,8 @@ fn from_database(database: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Reads `--initial-cluster=NAME=URL,…` in a pod's manifest, or `initial-cluster: NAME=URL,…` in etcd's own file.
+/// Reads `--initial-cluster=NAME=URL,…` in a pod's manifest, or `initial-cluster: NAME=URL,…` in
+/// etcd's own file.
 fn from_settings(settings: &str) -> Vec<String> {
     let list = settings.lines().find_map(|line| {
         line.trim_start_matches([' ', '\t', '-', '"', '\'']).strip_prefix("initial-cluster")?.strip_prefix(['=', ':'])
@@ -33,8 +34,8 @@ fn from_settings(settings: &str) -> Vec<String> {
     list.unwrap_or_default().split(',').filter_map(|member| Some(member.split_once('=')?.1.to_owned())).collect()
 }
 
-/// The default client port on each member's host. The settings list only the members that existed when this one joined, so
-/// they are used only if the database is lost.
+/// Returns each member's host with the default client port. The settings file is only a fallback
+/// for the database, because it lacks members that were added later.
 #[must_use]
 pub fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
     let mut peer_urls = from_database(database);

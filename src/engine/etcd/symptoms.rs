@@ -1,4 +1,5 @@
-//! Finds the problems that etcd's own alert rules watch for, in successive pages of one member's metrics.
+//! Finds the problems that etcd's own alert rules watch for, in successive pages of one member's
+//! metrics.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -7,14 +8,15 @@ use crate::engine::polled::prometheus;
 use crate::model::Cause;
 use crate::util::units::{duration, size};
 
-/// A counter must rise between each two of this many pages, so that a single burst is not a finding.
+/// The number of consecutive samples over which a counter must rise. This ignores single bursts.
 const PAGES: usize = 3;
 
 const MANY_REQUESTS: f64 = 30.0;
 const LARGE_REPLIES_BYTES: f64 = 1e7;
 const DESCRIPTORS_FRACTION: f64 = 0.8;
 const SLOW_COMMIT_SECONDS: f64 = 0.25;
-/// A round trip is slow from this fraction of the election timeout, which is 150 ms by default.
+/// A round trip is slow above this fraction of the election timeout, or 150 ms with etcd's
+/// defaults.
 const ROUND_TRIP_FRACTION: f64 = 0.15;
 
 /// The sum in seconds and the count of a histogram.
@@ -80,9 +82,10 @@ impl Page {
 /// The recent metrics of one member.
 #[derive(Debug, Default)]
 pub(super) struct Symptoms {
-    /// The oldest comes first.
+    /// The latest samples, oldest first.
     pages: VecDeque<Page>,
-    /// The latest round trip to each peer, in seconds. etcd measures it only every 30 s, so at first this is the mean since its start.
+    /// The latest round-trip time to each peer, in seconds. etcd measures only every 30 s, so the
+    /// first value is the mean since the member started.
     round_trips: BTreeMap<String, f64>,
 }
 
@@ -100,7 +103,7 @@ impl Symptoms {
         self.problems(election_timeout)
     }
 
-    /// By how much a counter has risen, if it rose with every page.
+    /// Returns the total increase of a counter, if it rose in every recent sample.
     fn steady_rise(&self, counter: impl Fn(&Page) -> f64) -> Option<f64> {
         let values: Vec<_> = self.pages.iter().map(counter).collect();
         (values.len() == PAGES && values.is_sorted_by(|earlier, later| earlier < later))
@@ -133,7 +136,7 @@ impl Symptoms {
         if let Some(seconds) = commit.filter(|seconds| *seconds > SLOW_COMMIT_SECONDS) {
             found.push((Cause::SlowCommits, format!("a backend commit takes {}", time(seconds))));
         }
-        // The reads of health checks count too, and are slow for many other reasons.
+        // Slow health checks also increase this counter, so require evidence of client load.
         let is_from_clients =
             |count: &f64| *count >= MANY_REQUESTS || page.client_bytes - oldest.client_bytes > LARGE_REPLIES_BYTES;
         if let Some(count) = self.steady_rise(|page| page.slow_requests).filter(is_from_clients) {
@@ -144,7 +147,7 @@ impl Symptoms {
         if let Some(count) = self.steady_rise(|page| page.failed_proposals) {
             found.push((Cause::FailedProposals, format!("{count} recent proposals have failed")));
         }
-        // Failures to a peer that is down, or was a moment ago, add nothing.
+        // Ignore send failures to peers that were recently disconnected.
         for peer in page.active.iter().filter(|peer| self.pages.iter().all(|page| page.active.contains(peer))) {
             if let Some(count) = self.steady_rise(|page| page.send_failures.get(peer).copied().unwrap_or(0.0)) {
                 found.push((
@@ -161,7 +164,8 @@ impl Symptoms {
 mod tests {
     use super::*;
 
-    /// Adds a page for each value, which replaces `$` in `lines`. The peers `a` and `b` are connected.
+    /// Adds a page for each value, which replaces `$` in `lines`. The peers `a` and `b` are
+    /// connected.
     fn causes(lines: &str, values: &[u32]) -> Vec<Cause> {
         let peers = "etcd_network_active_peers{Remote=\"a\"} 1\netcd_network_active_peers{Remote=\"b\"} 1\n";
         let mut symptoms = Symptoms::default();

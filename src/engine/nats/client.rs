@@ -1,4 +1,4 @@
-//! Request and reply on the client port, one at a time on a connection.
+//! A minimal NATS client that sends one request at a time.
 
 use std::io;
 
@@ -11,7 +11,7 @@ use crate::transport::address;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::random;
 
-/// The most that is read of a line or a reply.
+/// The maximum size of a protocol line or a reply.
 const BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct Connection {
@@ -61,7 +61,8 @@ impl Connection {
         }
     }
 
-    /// Returns the JSON reply, or `None` if nobody listens on the subject. Each header ends with CRLF.
+    /// Returns the JSON reply, or `None` if nobody listens on the subject. Each header ends with
+    /// CRLF.
     pub(super) async fn request(&mut self, subject: &str, headers: &str, body: &[u8]) -> io::Result<Option<Value>> {
         if subject.contains(char::is_whitespace) {
             return Err(io::Error::other("the name is not a valid subject"));

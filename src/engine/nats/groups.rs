@@ -23,13 +23,13 @@ use crate::util::text::safe;
 struct Server {
     address: String,
     monitor: Monitor,
-    /// Its Raft id, if it has ever responded.
+    /// The server's Raft ID, if it has ever responded.
     id: Option<String>,
-    /// The names of its groups, by their internal names.
+    /// Maps internal group names to display names.
     names: BTreeMap<String, String>,
 }
 
-/// All that one server reported.
+/// The state that one server has reported.
 struct Report {
     name: String,
     routes: Routes,
@@ -66,7 +66,7 @@ pub(super) struct Survey {
     directory: Directory,
     servers: Vec<Server>,
     engine: Arc<EngineInfo>,
-    /// Since when each replica has been behind at one index; `None` before the first survey.
+    /// When each lagging replica was first seen at its commit index. `None` before the first read.
     behind: Option<BTreeMap<Lagging, Instant>>,
 }
 
@@ -109,7 +109,8 @@ impl Survey {
         results
     }
 
-    /// A single reading cannot show whether a replica advances, so the first survey may take up to three.
+    /// Reads all servers. The first call reads up to three times, to see whether lagging replicas
+    /// advance.
     async fn read_until_decided(&mut self) -> Vec<Result<Report, SourceError>> {
         let is_first = self.behind.is_none();
         let mut results = self.read().await;
@@ -156,7 +157,8 @@ impl SurveyGroups for Survey {
             let replicas = reports.values().flat_map(|report| report.groups.values());
             let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();
             unmatched.retain(|id| self.servers.iter().all(|server| server.id.as_ref() != Some(id)));
-            // An endpoint that has never responded explains a member only if each such member can have one.
+            // Use the error of an unidentified endpoint for missing members only if there are at
+            // least as many such endpoints as missing members.
             let silent: Vec<_> = servers().filter(|(server, _)| server.id.is_none()).collect();
             let silent = silent.first().copied().filter(|_| silent.len() >= unmatched.len());
             let absence = |member: &ListedMember| {

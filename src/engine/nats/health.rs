@@ -14,7 +14,7 @@ use crate::transport::net::BoxFuture;
 const INTERVAL: Duration = Duration::from_secs(30);
 const TROUBLED_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The check also fails for a moment under load, so a failure must repeat after this time.
+/// The delay before a failed health check is repeated, because it can fail briefly under load.
 const CONFIRM_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) struct Health {
@@ -27,7 +27,8 @@ impl Health {
         Self { monitor: Monitor::new(options, address), is_healthy: false }
     }
 
-    /// The error of the health check, unless it is about Raft. That is read directly, and also fails during every election.
+    /// Returns the error of the health check. Raft errors are ignored, because they occur in every
+    /// election and the Raft state is read separately.
     async fn failure(&mut self) -> Result<Option<String>, SourceError> {
         Ok(self
             .monitor

@@ -1,4 +1,4 @@
-//! NATS servers that the console starts, with one replicated stream for its keys.
+//! Configures the servers that `--engine nats` starts, and creates a replicated stream for keys.
 
 use std::io;
 use std::process::Command;

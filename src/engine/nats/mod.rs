@@ -1,7 +1,8 @@
-//! NATS `JetStream`. It is watched through the monitoring port, and operated through the client port.
+//! The NATS JetStream engine. It reads the monitoring port, and sends operations to the client
+//! port.
 //!
-//! A cluster has a Raft group for its metadata and for each replicated stream and consumer. A
-//! session follows one of them (`source.rs`); `groups.rs` surveys all.
+//! A cluster has one Raft group for its metadata, and one for each replicated stream and consumer.
+//! A session follows one group, and [`groups`] reads all of them.
 
 mod api;
 mod client;

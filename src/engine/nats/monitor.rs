@@ -17,11 +17,11 @@ use crate::engine::polled::reading::SourceError;
 use crate::model::{Cause, ConnectFailure};
 use crate::util::units::{exact_duration, percent, size};
 
-/// The bounds of a call that lists all groups of an account, at about 1.3 kB each.
+/// The limits for a call that lists all groups of an account. Each group takes about 1.3 kB.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 const LIST_BYTES_MAX: usize = 64 << 20;
 
-/// The account of a server that has none configured.
+/// The default account, used if a server has no accounts configured.
 const GLOBAL_ACCOUNT: &str = "$G";
 
 /// Storage is nearly full from this percentage of its limit.
@@ -36,7 +36,7 @@ pub(super) struct Settings {
     pub(super) version: String,
     pub(super) system_account: String,
     pub(super) client_port: u16,
-    /// Whether all its peers are behind routes.
+    /// Whether the server reaches all peers through routes, without gateways or leaf nodes.
     pub(super) has_only_routes: bool,
     pub(super) started_unix_ms: Option<u64>,
     pub(super) uptime: Option<Duration>,
@@ -50,7 +50,7 @@ pub(super) struct Group {
     pub(super) account: String,
     pub(super) stream: String,
     pub(super) consumer: Option<String>,
-    /// The server's own name for it.
+    /// The group's internal name on the server.
     pub(super) raft_name: String,
 }
 
@@ -59,7 +59,7 @@ impl Group {
         Self { raft_name: META.to_owned(), ..Self::default() }
     }
 
-    /// `STREAM` or `STREAM/CONSUMER`.
+    /// Returns `STREAM` or `STREAM/CONSUMER`.
     pub(super) fn short_name(&self) -> String {
         match &self.consumer {
             _ if self.stream.is_empty() => self.raft_name.clone(),
@@ -68,7 +68,8 @@ impl Group {
         }
     }
 
-    /// The same after `ACCOUNT:`, as `--group` takes it.
+    /// Returns the name for `--group`, with the prefix `ACCOUNT:` unless the account is the
+    /// default.
     pub(super) fn name(&self) -> String {
         if ["", GLOBAL_ACCOUNT].contains(&&*self.account) {
             self.short_name()
@@ -78,7 +79,7 @@ impl Group {
     }
 }
 
-/// The levels of `/jsz`, which all have a name and a list of parts.
+/// An account, stream or consumer in the reply of `/jsz`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Detail {
@@ -109,11 +110,13 @@ impl Monitor {
         Self { channel: json::channel(options, address).with_limit(LIST_BYTES_MAX), has_worked: false }
     }
 
-    /// The first call of every poll.
+    /// Reads `/routez`. Every poll starts with this call, so its errors include a hint about the
+    /// port.
     pub(super) async fn routes(&mut self) -> Result<(Routez, Reply), SourceError> {
         let called = self.channel.get("/routez", TIMEOUT).await.and_then(|reply| Ok((reply.json()?, reply)));
         if called.as_ref().is_ok_and(|(routez, _): &(Routez, _)| routez.server_name.is_empty()) {
-            // Only unsupported releases name no server here. This reports their version.
+            // Only unsupported releases omit the server name. `settings` then fails with a version
+            // error.
             self.settings().await?;
         }
         self.has_worked |= called.is_ok();
@@ -184,11 +187,12 @@ impl Monitor {
         Ok(self.channel.get("/accountz", LIST_TIMEOUT).await?.json::<Accountz>()?.accounts)
     }
 
-    /// One group of an account, or all of them. Without an account, the server takes its system account.
+    /// Reads the Raft state of one group or all groups of an account. An empty account means the
+    /// system account.
     pub(super) async fn raft(&mut self, account: &str, group: Option<&str>) -> Result<Raftz, SourceError> {
         let path = format!("/raftz?acc={}&group={}", escaped(account), escaped(group.unwrap_or_default()));
         let reply = self.channel.get(&path, if group.is_some() { TIMEOUT } else { LIST_TIMEOUT }).await?;
-        // Before 2.10.26, that is the reply for an account without groups.
+        // Before NATS 2.10.26, an account without groups causes a 404.
         if reply.status.as_u16() == 404 {
             return Ok(Raftz::new());
         }

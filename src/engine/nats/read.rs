@@ -29,7 +29,7 @@ pub struct RaftzGroup {
     pindex: u64,
     #[serde(default)]
     catching_up: bool,
-    /// It applies nothing while it copies a stream's messages from the leader.
+    /// Whether the replica has paused applying entries to copy messages from the leader.
     #[serde(default)]
     paused: bool,
     wal_error: Option<serde_json::Value>,
@@ -66,7 +66,8 @@ pub(super) struct Route {
 #[derive(Debug)]
 pub struct Routes {
     peers: BTreeSet<String>,
-    /// Whether every reachable peer has a route. Otherwise peers may be behind gateways or leaf nodes.
+    /// Whether every reachable peer has a route. Otherwise peers may be behind gateways or leaf
+    /// nodes.
     is_complete: bool,
 }
 
@@ -106,10 +107,10 @@ impl RaftzGroup {
         log_error.into_iter().chain(alone).chain(catching_up).collect()
     }
 
-    /// The reading of the server `name`.
+    /// Converts the group state on the server `name` into a reading.
     ///
-    /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. It is read as
-    /// a member without a leader, with an alarm that says so.
+    /// A leader that has lost its majority keeps reporting `LEADER` for up to 20 s. The reading
+    /// shows such a server as a follower without a leader, and includes an alarm.
     #[must_use]
     pub fn reading(&self, name: &str, routes: &Routes) -> SourceReading {
         let is_connected = |id: &str| routes.may_reach(id);
@@ -135,7 +136,8 @@ impl RaftzGroup {
             mode: None,
             silent_us: age_us(id),
         };
-        // Two followers exchange nothing, so their ages mean nothing.
+        // Followers do not exchange messages, so `last_seen` matters only between a leader and a
+        // follower.
         let talks_to = |id: &&String| is_connected(id) && (self.state == "LEADER" || leader.as_ref() == Some(id));
         // A follower's latest contact was with its leader.
         let last_contact_us = if self.state == "LEADER" { majority_us } else { ages.get(1).copied() };

@@ -18,11 +18,11 @@ use crate::model::{Cause, ConnectFailure};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// Listing all streams is expensive, so the name is resolved again only this often.
+/// How often the group name is resolved again. This requires an expensive list of all streams.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 const MISSING_LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What the servers of one session share.
+/// The state that the pollers of all servers share.
 pub(super) struct Cluster {
     pub(super) options: EngineOptions,
     /// The time and the result of the last lookup.
@@ -37,11 +37,13 @@ impl Cluster {
         Self { lookup: tokio::sync::Mutex::default(), group: Mutex::new(group), options }
     }
 
-    /// Resolves the name over all servers, because each knows only its own streams. The account never changes afterwards.
+    /// Resolves a group name by asking all servers, because each knows only its own streams. Later
+    /// lookups stay in the account of the first match.
     async fn resolve(&self, wanted: &str) -> Result<(), String> {
         let list = |address| async move {
             let mut monitor = Monitor::new(&self.options, address);
-            // A frozen server fails this call much sooner than the next one.
+            // Read the routes first, because that call has a much shorter timeout if the server is
+            // frozen.
             monitor.routes().await?;
             monitor.groups().await
         };
@@ -70,7 +72,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Resolves the name unless that was just done. A stream that is created again or scaled gets another group.
+    /// Resolves the group name, or returns a recent result. Lookups must repeat because a recreated
+    /// or scaled stream gets a new Raft group.
     async fn look_up(&self, wanted: &str, has_vanished: bool) -> Result<(), String> {
         let mut last = self.lookup.lock().await;
         if let Some((at, result)) = &*last {
@@ -90,7 +93,8 @@ impl Cluster {
     }
 }
 
-/// Bytes received from and sent to each peer. A route's own counters end with its connection.
+/// The total bytes received from and sent to each peer. The server's counters restart with each
+/// connection.
 #[derive(Default)]
 struct Traffic {
     routes: BTreeMap<u64, (u64, u64)>,
@@ -116,7 +120,7 @@ impl Traffic {
 pub(super) struct Server {
     cluster: Arc<Cluster>,
     monitor: Monitor,
-    /// Read once for each connection.
+    /// The server's settings, and when they were read. They are read once per connection.
     settings: Option<(Settings, Instant)>,
     /// The term and the commit index of the last poll, if the server ran the group then.
     previous: Option<(u64, u64)>,
@@ -136,7 +140,8 @@ impl Server {
         Ok(raftz.into_values().find_map(|mut groups| groups.remove_entry(&group.raft_name)))
     }
 
-    /// Finds the group after the server has not listed it, or the reason for that.
+    /// Resolves the group again after this server did not list it. The error says why the group is
+    /// missing.
     async fn look_up(&mut self, wanted: &str) -> Result<(String, RaftzGroup), SourceError> {
         let error = |why: String| SourceError::reported(Cause::ReplicaStopped, why);
         self.monitor.check_enabled().await?;
@@ -166,7 +171,8 @@ impl Server {
                 "several servers respond here: list each server's own address",
             ));
         }
-        // A server resets a damaged replica without restarting, so lower values start a new history.
+        // A server resets a damaged replica without restarting, so lower values start a new
+        // history.
         let was_reset = self
             .previous
             .replace((state.term, state.committed))
@@ -174,7 +180,7 @@ impl Server {
         reply.is_new_connection |= was_reset;
         let mut reading = state.reading(&routez.server_name, &Routes::new(&routez, settings.has_only_routes));
         reading.group = Some(group);
-        // Until it has met them, a server does not know its peers.
+        // Ignore an incomplete member list. A server lists only the peers that it has contacted.
         reading.members.take_if(|members| members.len() < state.quorum_needed);
         reading.counters = Some(CounterSample {
             started_unix_ms: settings.started_unix_ms,
@@ -184,7 +190,8 @@ impl Server {
         });
         // The metadata group of a supercluster spans clusters with different names.
         let cluster = if settings.has_only_routes { &settings.cluster } else { "nats" };
-        // Without a route, a different name is more likely a wrong setting than a second cluster.
+        // Ignore the cluster name of a server without routes, which is more likely misconfigured
+        // than part of a second cluster.
         let is_named =
             !routez.routes.is_empty() || !settings.has_only_routes || self.cluster.options.addresses.len() == 1;
         let reading = if is_named { reading.of_cluster(format!("{cluster}:{wanted}")) } else { reading };

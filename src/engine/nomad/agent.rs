@@ -22,14 +22,15 @@ use crate::transport::address;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// A follower forwards the call to autopilot, and hangs if it is cut off. That must not delay its own reading for long.
+/// The timeout is short because an isolated follower hangs while it forwards the autopilot call.
 const AUTOPILOT_TIMEOUT: Duration = Duration::from_millis(800);
 const AUTOPILOT_DENIED_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A server that has not responded for this long is looked up in autopilot's report.
 const SILENT_AFTER: Duration = Duration::from_millis(1_500);
 
-/// A new token takes a moment to reach the followers, so the first denials are retried at the usual pace.
+/// The number of denials that are retried without backoff. A new token takes a moment to reach the
+/// followers.
 const QUICK_RETRIES: u32 = 5;
 
 pub(super) struct Cluster {
@@ -39,13 +40,13 @@ pub(super) struct Cluster {
     known: Mutex<Known>,
 }
 
-/// What any server has reported, by server id.
+/// The state that the pollers of all servers share.
 #[derive(Default)]
 struct Known {
     members: Vec<ListedMember>,
     names: BTreeMap<String, String>,
     responded_at: BTreeMap<String, Instant>,
-    /// The number of gossip members that each server without a cluster sees.
+    /// The number of gossip members seen by each server that has not joined a Raft cluster.
     unjoined: BTreeMap<String, u64>,
 }
 
@@ -54,7 +55,8 @@ impl Known {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
 
-    /// Whether a server without a cluster is only waiting for another one that sees fewer members.
+    /// Returns whether another unjoined server sees fewer gossip members, and so is the likelier
+    /// cause.
     fn waits_for_another(&self, gossip_size: u64) -> bool {
         self.unjoined.iter().any(|(id, size)| *size < gossip_size && !self.is_silent(id))
     }
@@ -70,7 +72,7 @@ pub(super) struct Agent {
     cluster: Arc<Cluster>,
     address: String,
     channel: Channel,
-    /// The server that last responded here.
+    /// The ID of the server that last responded at this address.
     id: Option<String>,
     denials: u32,
     autopilot: Autopilot,
@@ -90,7 +92,8 @@ impl Agent {
         }
     }
 
-    /// Asks autopilot if some server is silent. A follower does so only if that server is the leader.
+    /// Reads autopilot's report if a server is unresponsive. On a follower, only an unresponsive
+    /// leader triggers the call.
     async fn ask_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
         let mut autopilot = std::mem::take(&mut self.autopilot);
         let position = reading.position.as_ref()?;
@@ -125,7 +128,8 @@ impl Agent {
         Some(contacts)
     }
 
-    /// A server without a leader may be unable to check any token. These calls need none; `None` means that it has a leader.
+    /// Reads the endpoints that need no token, because a server without a leader may reject all
+    /// tokens. Returns `None` if the server has a leader.
     async fn read_without_token(&mut self) -> Option<SourceReading> {
         let leader: String = self.channel.get("/v1/status/leader?stale", TIMEOUT).await.ok()?.json().ok()?;
         if !leader.is_empty() {

@@ -1,7 +1,7 @@
 //! Reads the leader's contact with each server from `/v1/operator/autopilot/health`.
 //!
-//! Autopilot keeps the last values of a dead server, and calls it healthy until gossip fails. `LastContact` has nanoseconds, so
-//! only a value that changes shows a server that responds.
+//! Autopilot keeps the last values of a dead server, and calls it healthy until gossip fails.
+//! `LastContact` has nanosecond precision, so a server is alive only if that value keeps changing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::engine::polled::json::go_duration;
 use crate::engine::polled::progress::ReportedProgress;
 use crate::model::PeerContact;
 
-/// The age that a changed value may already have: autopilot asks every 2 s, and the console reads its report every second.
+/// The maximum age of a new value. Autopilot polls every 2 s, and the console polls autopilot every
+/// second.
 const REPORT_AGE: Duration = Duration::from_secs(3);
 const LOST_AFTER: Duration = Duration::from_secs(7);
 
@@ -30,7 +31,7 @@ pub(super) struct Autopilot {
 }
 
 impl Autopilot {
-    /// Takes in the servers of one report.
+    /// Processes one autopilot report, and returns the leader's contact with each server.
     pub(super) fn update(&mut self, servers: &[Value]) -> BTreeMap<String, PeerContact> {
         if servers.is_empty() {
             return BTreeMap::new();

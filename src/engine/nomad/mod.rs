@@ -1,4 +1,5 @@
-//! Nomad and Consul, read-only. Their agents report the same Raft library in nearly the same form.
+//! The read-only Nomad engine. Consul shares this code, because its agents have nearly the same
+//! API.
 //!
 //! Every server is asked for its own state. Autopilot is used only for servers that do not respond.
 
@@ -18,14 +19,14 @@ use agent::{Agent, Cluster};
 
 const JOIN: &str = "check that {node} has the same gossip key (`encrypt` and its keyring files), region or datacenter, CA and bootstrap_expect as the others, and can reach its retry_join addresses; its log names the error. Then restart it";
 
-/// What differs between the two.
+/// The differences between Nomad and Consul.
 pub(super) struct Product {
     name: &'static str,
     election_timeout_us: u64,
     oldest_version: &'static str,
     /// The setting that decides where the HTTP API listens.
     api_setting: &'static str,
-    /// How to get full replies from a server that cannot check tokens.
+    /// A hint that is shown when a server without a leader rejects the token.
     recovery_hint: &'static str,
     remove_peer: &'static str,
     /// The path of the recovery file, in the data directory.

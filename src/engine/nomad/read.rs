@@ -1,4 +1,5 @@
-//! Translates `/v1/agent/self`. Only the fields named here leave this file; the rest is the agent's configuration.
+//! Parses `/v1/agent/self`. The reply includes the agent's configuration, so only specific fields
+//! are copied.
 
 use std::net::SocketAddr;
 
@@ -60,7 +61,7 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         None => return Err(SourceError::reported(Cause::NoRaft, "it is a client agent: name a server").lasting()),
     };
     let members = members(raft["latest_configuration"].as_str().unwrap_or_default());
-    // A leader that has moved is followed at an address that the configuration does not list.
+    // If the leader's address has changed, `leader_addr` may not be in the Raft configuration.
     let leader_address = stats[product]["leader_addr"].as_str();
     let has_no_leader = leader_address == Some("");
     let is_leader = |member: &&ListedMember| {
@@ -74,7 +75,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         let settings = format!("{place} {}, bootstrap_expect {}", text(&tags[place]), text(&tags["expect"]));
         (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
     });
-    // A leader corrects the address by itself.
+    // Report a changed address only if there is no leader, because a leader corrects it
+    // automatically.
     let moved = wrong_address(member, &members).filter(|_| has_no_leader);
     let reading = SourceReading {
         problems: not_joined.into_iter().chain(moved).collect(),

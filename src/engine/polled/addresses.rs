@@ -1,4 +1,5 @@
-//! Finds the address to poll for each member. An address never identifies a member; only the id in a reply does.
+//! Finds the address to poll for each member. An address never identifies a member; only the id in
+//! a reply does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use crate::transport::address;
 #[derive(Debug, Default)]
 pub(super) struct MemberAddresses {
     given: Vec<String>,
-    /// The port to try on the Raft host of a member that advertises no address of its own.
+    /// The API port to try on a member's Raft host if the member advertises no API address.
     guessed_port: Option<String>,
     /// The member that last responded at each address.
     identified: BTreeMap<String, String>,
@@ -38,14 +39,16 @@ impl MemberAddresses {
         Self { given: options.addresses.clone(), guessed_port: port.map(str::to_owned), ..Self::default() }
     }
 
-    /// Notes which member responded at an address, and marks the reading if others have responded there too.
+    /// Records which member responded at an address, and marks the reading if the address is
+    /// shared.
     pub(super) fn observe(&mut self, address: &str, result: &mut Result<SourceReading, SourceError>) {
         match result {
             Ok(SourceReading { member: Some(id), members, is_shared_address, .. }) => {
                 let listed = |id: &str| members.iter().flatten().find(|member| member.id == id);
                 let former = self.identified.insert(address.to_owned(), id.clone());
                 let has_switched = former.is_some_and(|former| former != *id && listed(&former).is_some());
-                // Members may also have swapped their addresses, as pods do.
+                // An address is no longer shared once it matches the member's host. Pods can swap
+                // addresses.
                 let is_own =
                     listed(id).is_some_and(|member| address::host(&member.peer_address) == address::host(address));
                 if *is_shared_address || has_switched {
@@ -58,7 +61,8 @@ impl MemberAddresses {
             Err(SourceError { member: Some(id), .. }) => {
                 self.identified.insert(address.to_owned(), id.clone());
             }
-            // It responds without an id, so it must not be paired with an arbitrary member.
+            // Mark the address as taken, so that a server without an ID is not paired with an
+            // arbitrary member.
             Err(SourceError { failure: ConnectFailure::Reported(_), .. }) => {
                 self.identified.entry(address.to_owned()).or_default();
             }
@@ -87,7 +91,8 @@ impl MemberAddresses {
             .then_some(Location { address: guess, is_guess: true })
     }
 
-    /// Locates each member. If as many remain as there are silent given addresses, as with dead tunnels, they are paired in order.
+    /// Returns the address of each member. Unlocated members are paired in name order with the
+    /// endpoints that never responded, such as dead tunnels, if their numbers are equal.
     pub(super) fn locate(&self, members: &[ListedMember]) -> Vec<Option<Location>> {
         let mut locations: Vec<_> = members.iter().map(|member| self.locate_one(member, members)).collect();
         let is_spare = |given: &&String| {

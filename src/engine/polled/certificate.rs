@@ -22,11 +22,11 @@ pub(super) struct ServerCertificate {
 /// The state of a certificate at the time of a reply.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CertificateStatus {
-    /// Negative once it has expired.
+    /// The days until the certificate expires, or a negative number if it has expired.
     pub days_left: i64,
     pub expiry_date: String,
     pub is_renewal_due: bool,
-    /// Whether it is valid for the host that was dialed.
+    /// Whether the certificate is valid for the host that was dialed.
     pub lists_host: bool,
     /// A hash of the name and the key id of its issuer.
     #[serde(default)]
@@ -51,14 +51,16 @@ impl ServerCertificate {
 }
 
 impl CertificateStatus {
-    /// A warning if it should be renewed. `purpose` is a word such as `server`.
+    /// Returns a warning if the certificate is due for renewal. `purpose` is a word such as
+    /// `server`.
     pub(in crate::engine) fn warning(&self, purpose: &str) -> Option<String> {
         let verb = if self.days_left < 0 { "expired" } else { "expires" };
         self.is_renewal_due.then(|| format!("its {purpose} certificate {verb} on {}", self.expiry_date))
     }
 }
 
-/// Notes the certificate and verifies nothing, so no data may be exchanged on its connection.
+/// A verifier that records the certificate and accepts it unchecked. No data may be sent on its
+/// connections.
 #[derive(Debug, Default)]
 pub(super) struct Inspector {
     pub(super) seen: OnceLock<ServerCertificate>,
@@ -102,7 +104,7 @@ impl ServerCertVerifier for Inspector {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         let mut schemes =
             rustls::crypto::ring::default_provider().signature_verification_algorithms.supported_schemes();
-        // etcd's --peer-auto-tls generates such keys.
+        // etcd's --peer-auto-tls generates P-521 keys.
         schemes.push(SignatureScheme::ECDSA_NISTP521_SHA512);
         schemes
     }

@@ -1,4 +1,4 @@
-//! Differences between the counter samples of one process: silent links, and the latency of recent syncs.
+//! Derives link activity and disk sync latency from successive counter samples of one process.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,14 +6,14 @@ use super::reading::{CounterSample, SyncHistogram};
 use crate::model::{Latency, LinkTraffic};
 use crate::raft::NodeId;
 
-/// A link that carries no Raft messages still shows keepalives of about 30 bytes a second as sent. An idle leader sends
-/// about 500.
+/// A link carries Raft messages if it exceeds this rate. Keepalives use about 30 bytes per second,
+/// and an idle leader about 500.
 const SENDING_BYTES_PER_SECOND: u64 = 120;
 
-/// The percentiles of syncs cover this time, in microseconds.
+/// The window for sync latency percentiles.
 const SYNC_WINDOW_US: u64 = 15_000_000;
 
-/// Their recent median covers at least this time.
+/// The minimum window for the recent median of the sync latency.
 const RECENT_US: u64 = 2_000_000;
 
 /// Fewer syncs than this have no meaningful median.
@@ -23,15 +23,15 @@ const MEDIAN_SYNCS: u64 = 3;
 struct Link {
     received: u64,
     sent: u64,
-    /// The first sample with the present value of `received`.
+    /// The time of the first sample with the current value of `received`.
     still_since_us: u64,
-    /// The sample before that one, if the value has ever risen.
+    /// The time of the last sample before `received` increased, if it ever has.
     rose_after_us: Option<u64>,
-    /// The sample since which more than keepalives were sent.
+    /// The time since which the link has continuously sent more than keepalives.
     sending_since_us: u64,
 }
 
-/// The samples of one process. Times are the console's, in microseconds.
+/// The counter history of one process. Timestamps come from the console's clock.
 #[derive(Debug)]
 pub(super) struct Counters {
     first_us: u64,
@@ -39,7 +39,7 @@ pub(super) struct Counters {
     pub(super) last: CounterSample,
     links: BTreeMap<String, Link>,
     syncs: VecDeque<(u64, SyncHistogram)>,
-    /// The first sample with the present number of syncs.
+    /// The time of the first sample with the current number of syncs.
     syncs_still_since_us: u64,
 }
 
@@ -55,12 +55,12 @@ impl Counters {
         Self { first_us: at_us, last_us: at_us, last: sample, links, syncs, syncs_still_since_us: at_us }
     }
 
-    /// Engines list a peer only after its first byte.
+    /// Returns a link without traffic. Engines omit such links from their counters.
     const fn unused_link(since_us: u64) -> Link {
         Link { received: 0, sent: 0, still_since_us: since_us, rose_after_us: None, sending_since_us: since_us }
     }
 
-    /// Whether a sample is from another process than the earlier ones.
+    /// Returns whether the process has restarted since the previous sample.
     pub(super) fn is_restart(&self, sample: &CounterSample) -> bool {
         let fell = |(peer, (received, _)): (&String, &(u64, u64))| {
             self.links.get(peer).is_some_and(|link| *received < link.received)
@@ -100,7 +100,7 @@ impl Counters {
         self.last_us - self.first_us
     }
 
-    /// What the samples show about a peer at `now_us`; `None` if they have no traffic.
+    /// Returns the traffic to and from a peer, or `None` if the engine has no traffic counters.
     pub(super) fn traffic(&self, native_id: &str, peer: NodeId, now_us: u64) -> Option<LinkTraffic> {
         self.last.traffic.as_ref()?;
         let unused = || Link { sending_since_us: self.last_us, ..Self::unused_link(self.first_us) };
@@ -115,7 +115,7 @@ impl Counters {
         })
     }
 
-    /// For how long the samples show no completed sync, counted from `since_us` at the earliest.
+    /// Returns the time without a completed sync, starting no earlier than `since_us`.
     pub(super) fn without_sync_us(&self, since_us: u64) -> Option<u64> {
         self.last.syncs.as_ref()?;
         self.last_us.checked_sub(self.syncs_still_since_us.max(since_us)).filter(|us| *us > 0)
@@ -142,8 +142,10 @@ fn difference(old: &SyncHistogram, new: &SyncHistogram) -> Option<SyncHistogram>
     buckets.filter(|_| old.buckets.len() == new.buckets.len()).map(|buckets| SyncHistogram { buckets, sum_seconds })
 }
 
-/// An estimate of a percentile, in microseconds. Buckets double in width, so for the highest one in use, the sum gives a much
-/// better estimate than interpolation: its mean is what the lower buckets leave of the sum.
+/// Estimates a percentile in microseconds.
+///
+/// Buckets double in width, so interpolation is imprecise in the highest non-empty bucket. That
+/// bucket's mean is used instead, derived from the histogram's sum.
 fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
     let all = Some(count(histogram)).filter(|all| *all > 0)?;
     let rank = (all as f64 * fraction).ceil();

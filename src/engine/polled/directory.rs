@@ -12,20 +12,21 @@ use crate::raft::NodeId;
 use crate::util::labels::{self, LABELED};
 use crate::util::text::{clip, sanitize_str};
 
-/// Most members that one session can get to know, former ones included.
+/// The maximum number of members that a session tracks, including former members.
 const MEMBERS_MAX: usize = 4_096;
 
-/// Longest name, in cells: that of a DNS label.
+/// The maximum display width of a name, which is the length limit of a DNS label.
 const NAME_CELLS: usize = 63;
 
-/// The bits of an id that hold the hash of the engine's own id. Those above count the members in the order of their
-/// discovery, which is how ids sort.
+/// The number of low bits in a `NodeId` that hold a hash of the engine's ID. The higher bits hold a
+/// counter, so that IDs sort in order of discovery.
 const HASH_BITS: u32 = 48;
 
 #[derive(Debug, Default)]
 pub struct Directory {
     members: BTreeMap<String, (NodeId, MemberLabel)>,
-    /// The highest id that was in any member list. Lower ids that are not in the present list were removed.
+    /// The highest id that was in any member list. Lower ids that are not in the present list were
+    /// removed.
     last_listed: Option<NodeId>,
     pub(super) addresses: MemberAddresses,
     /// The newest commit index that a leader has reported.
@@ -39,14 +40,14 @@ pub(super) struct LeaderCommit {
     pub(super) read_us: u64,
 }
 
-/// A name as one word that is safe to show.
+/// Sanitizes a name for display, and replaces separators so that it is one word.
 pub(in crate::engine) fn word(name: &str) -> String {
     let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
     clip(&sanitize_str(&name.replace(is_separator, "_")), NAME_CELLS)
 }
 
 impl Directory {
-    /// Members that the console has started keep their numbers, so that keys and commands address them like its own nodes.
+    /// Creates a directory. Members that the console has started keep their node IDs, such as `n1`.
     #[must_use]
     pub fn new(options: &EngineOptions) -> Self {
         let entry = |(native_id, id): &(String, NodeId)| {
@@ -70,7 +71,8 @@ impl Directory {
         }
     }
 
-    /// The id of a member; `None` if there are too many.
+    /// Returns a member's `NodeId`, and assigns one if needed. Returns `None` if the directory is
+    /// full.
     pub fn id(&mut self, native_id: &str) -> Option<NodeId> {
         if let Some((id, _)) = self.members.get(native_id) {
             return Some(*id);
@@ -84,13 +86,14 @@ impl Directory {
         Some(id)
     }
 
-    /// Whether a member has another name than its id.
+    /// Returns whether a member has a name that differs from its ID.
     #[must_use]
     pub fn is_named(&self, native_id: &str) -> bool {
         self.members.get(native_id).is_some_and(|(_, label)| label.name != label.native_id)
     }
 
-    /// Names a member. A name that another member has gets the start of the id appended.
+    /// Sets a member's name. If `is_shared` is true, the start of the ID is appended to make it
+    /// unique.
     pub fn name(&mut self, native_id: &str, name: &str, is_shared: bool) {
         let verbatim = Some((native_id.to_owned(), name.to_owned()));
         let suffix: String = native_id.chars().take(4).collect();
@@ -108,7 +111,7 @@ impl Directory {
         self.members.values().any(|(_, label)| label.name == name)
     }
 
-    /// Takes in a member list. New members get their ids in the order of their names.
+    /// Registers a member list. New members get their IDs in name order.
     pub fn list(&mut self, members: &[ListedMember]) {
         let mut sorted: Vec<_> = members.iter().collect();
         // By length first, so that `node-10` follows `node-9`.

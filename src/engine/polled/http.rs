@@ -1,4 +1,5 @@
-//! A small client for HTTP/1.1 and gRPC calls. Every call has a time limit and a size limit, and follows no redirect.
+//! A small client for HTTP/1.1 and gRPC calls. Every call has a time limit and a size limit, and
+//! follows no redirect.
 
 use std::error::Error;
 use std::io;
@@ -23,7 +24,7 @@ use crate::transport::address;
 use crate::transport::net::{BoxFuture, Net as _, Tcp, Wire};
 use crate::util::units::size;
 
-/// The largest reply. A page of metrics has a few hundred kilobytes.
+/// The default size limit for a reply. A metrics page has a few hundred kilobytes.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 
 /// A gRPC message follows a flag for compression and four bytes of length.
@@ -43,7 +44,7 @@ enum Sender {
 struct Open {
     sender: Sender,
     certificate: Option<ServerCertificate>,
-    /// What a failure means as long as the server has not answered on this connection.
+    /// The error message to use if the connection closes before the first reply.
     if_closed: Option<&'static str>,
     has_answered: bool,
     /// Drives the connection, and closes it when it is dropped.
@@ -55,7 +56,8 @@ pub(in crate::engine) struct Channel {
     address: String,
     protocol: Protocol,
     tls: Option<ClientTls>,
-    /// What it may mean if the server accepts the connection and does not answer.
+    /// The hint that is added to the error if the server accepts the connection but does not
+    /// respond.
     if_silent: &'static str,
     open: Option<Open>,
     /// Whether any call has had a reply, which shows that the port and the protocol are right.
@@ -92,7 +94,7 @@ pub(in crate::engine) struct GrpcStatus {
 }
 
 impl Reply {
-    /// Adds what the connection has shown to the reading of this reply.
+    /// Adds the certificate status, the reply size and the reconnect flag to a reading.
     pub(in crate::engine) fn complete(&self, reading: SourceReading) -> SourceReading {
         SourceReading {
             certificate_days: self.certificate.as_ref().map(|certificate| certificate.days_left),
@@ -114,7 +116,8 @@ impl Reply {
         }
     }
 
-    /// The message of a gRPC reply, or its error status. An error may come in the headers, without trailers.
+    /// The message of a gRPC reply, or its error status. An error may come in the headers, without
+    /// trailers.
     pub(in crate::engine) fn message(&self) -> Result<Result<&[u8], GrpcStatus>, SourceError> {
         let body = self.content()?;
         if let Err(status) = grpc_status(&self.headers)? {
@@ -177,7 +180,7 @@ impl Channel {
         self.get_as(path, None, within).await
     }
 
-    /// The same with a bearer token.
+    /// Sends a GET request with an optional bearer token.
     pub(in crate::engine) async fn get_as(
         &mut self,
         path: &str,
@@ -203,7 +206,8 @@ impl Channel {
         self.call(self.grpc_request(method, message, metadata)?, within).await
     }
 
-    /// Calls a gRPC method that takes an empty message, and passes each message of its reply to `each`. `within` limits each pause.
+    /// Calls a streaming gRPC method with an empty request, and passes each message to `each`. The
+    /// timeout applies to each gap in the stream.
     pub(in crate::engine) async fn stream(
         &mut self,
         method: &str,
@@ -342,7 +346,7 @@ impl Channel {
             (wire, certificate, if_closed) = (secured.wire, secured.certificate, secured.if_closed);
         }
         let (io, mut task) = (TokioIo::new(wire), JoinSet::new());
-        // The error of a connection also fails the call that is under way, and is reported there.
+        // Connection errors can be dropped here, because they also fail the pending call.
         let sender = async {
             Ok::<_, hyper::Error>(if self.protocol == Protocol::Grpc {
                 let (sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
@@ -365,7 +369,8 @@ impl Channel {
         }
         match open.if_closed {
             _ if open.has_answered => SourceError::new(ConnectFailure::Other, innermost(error)),
-            // A server that exits also closes its connections. Blame a certificate that has worked only if the server does.
+            // A closed connection may just mean that the server exited. If the client certificate
+            // has worked before, blame it only after a TLS alert.
             Some(why)
                 if innermost(error).contains("alert") || !self.tls.as_ref().is_some_and(ClientTls::was_accepted) =>
             {
@@ -407,7 +412,7 @@ impl Sender {
     }
 }
 
-/// The last cause of an error, which is the only one that says what happened.
+/// Returns the message of an error's root cause, which is the most specific.
 fn innermost(error: &(dyn Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), innermost)
 }

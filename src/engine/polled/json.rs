@@ -45,7 +45,8 @@ pub fn go_duration(mut text: &str) -> Option<u64> {
         us += number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1;
         text = rest;
     }
-    // An age beyond a year is a zero timestamp, and would overflow later sums.
+    // Cap the result at a year. Larger values come from zero timestamps, and would overflow later
+    // sums.
     Some(us.min(3.2e13) as u64)
 }
 

@@ -1,4 +1,5 @@
-//! Finds stuck followers in a leader's periodic report. Heartbeats alone do not show that a follower stores entries.
+//! Finds stuck followers in a leader's periodic report. Heartbeats alone do not show that a
+//! follower stores entries.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use tokio::time::Instant;
 use super::reading::SourceReading;
 use crate::model::{Cause, PeerContact};
 
-/// Longer than any delay of such a report.
+/// How long a follower may stay behind at one index. This exceeds the delay of the leader's
+/// reports.
 const STUCK_AFTER: Duration = Duration::from_secs(9);
 
 #[derive(Clone)]
@@ -23,7 +25,8 @@ struct Follower {
 pub(in crate::engine) struct ReportedProgress(BTreeMap<String, Follower>);
 
 impl ReportedProgress {
-    /// Takes the last index of each follower. They are compared only with each other, because the leader's may count other entries.
+    /// Records the last index of each follower. Followers are compared only with each other,
+    /// because the leader's index may count other entries.
     pub(in crate::engine) fn update(&mut self, indices: BTreeMap<String, u64>) {
         let highest = indices.values().max().copied();
         let former = std::mem::take(&mut self.0);
@@ -38,11 +41,12 @@ impl ReportedProgress {
         }
     }
 
-    /// Adds the stuck followers to a reading, and withholds its confirmation of those that may be stuck.
+    /// Adds the stuck followers to a reading, and marks possibly stuck followers as pending.
     pub(in crate::engine) fn apply(&self, reading: &mut SourceReading) {
         for (id, follower) in &self.0 {
             let Some(contact @ PeerContact::Within(_)) = reading.peers.get_mut(id) else { continue };
-            // A new leader starts with the index 0 and a fresh contact time for every follower, dead or alive.
+            // A new leader starts with the index 0 and a fresh contact time for every follower,
+            // dead or alive.
             if follower.is_stuck && follower.index > 0 {
                 reading.peer_problems.push((
                     id.clone(),

@@ -1,6 +1,6 @@
-//! Reads samples of the Prometheus text format. It knows as much of the format as engines use for the values that we read.
+//! A minimal parser for the Prometheus text format.
 
-/// One line of samples.
+/// One line of a metrics page.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::engine) struct Sample<'a> {
     pub(in crate::engine) name: &'a str,
@@ -15,7 +15,7 @@ impl<'a> Sample<'a> {
         value?.strip_suffix('"')
     }
 
-    /// The value of a counter or a size. Large ones are written with an exponent.
+    /// Returns the value as an integer, unless it is negative or not finite.
     pub(in crate::engine) fn whole(&self) -> Option<u64> {
         (self.value.is_finite() && self.value >= 0.0).then_some(self.value as u64)
     }

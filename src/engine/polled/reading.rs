@@ -1,4 +1,4 @@
-//! What one call to a member yields, in terms that fit every engine. Members are identified by the engine's own ids.
+//! The engine-neutral result of polling a member. Members are identified by the engine's IDs.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,12 @@ use crate::model::{AlarmKind, Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
 
-/// The content of one reply. A call leaves `None` whatever it does not show.
+/// The contents of one reply. Values that the reply does not include are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SourceReading {
     /// The id of the member that answered.
     pub member: Option<String>,
-    /// Its name, for the case that no member list can be read.
+    /// The member's name, used if no member list is available.
     pub name: Option<String>,
     pub cluster: Option<u128>,
     pub cluster_name: Option<String>,
@@ -24,15 +24,16 @@ pub struct SourceReading {
     pub peers: BTreeMap<String, PeerContact>,
     /// Problems of this member, each with its evidence.
     pub problems: Vec<(Cause, String)>,
-    /// Problems of other members, each after the id of that member.
+    /// Problems of other members, as member ID, cause and evidence.
     pub peer_problems: Vec<(String, Cause, String)>,
-    /// Ignore `problems` unless the other calls reach this member. Behind a load balancer they may not.
+    /// If set, `problems` applies only if the other sources reach the member with this ID. A load
+    /// balancer may route sources differently.
     pub only_for: Option<String>,
-    /// The likely cause if the member's other calls time out. Otherwise it is not a problem.
+    /// The cause to report if the member's other sources time out.
     pub if_silent: Option<(Cause, String)>,
     /// The process responds, but its Raft does not run until it is unsealed.
     pub is_sealed: bool,
-    /// A risk in its settings, or a limit on what can be seen.
+    /// A warning about risky settings or missing information.
     pub warning: Option<String>,
     pub version: Option<String>,
     pub position: Option<RaftPosition>,
@@ -50,7 +51,7 @@ pub struct SourceReading {
     pub pre_vote: Option<bool>,
     /// Days until the member's certificate expires.
     pub certificate_days: Option<i64>,
-    /// Set when that certificate is due for renewal.
+    /// A warning that the member's certificate is due for renewal.
     pub certificate_warning: Option<String>,
     /// The reply came over a new connection, so the process may have restarted since the last one.
     pub is_new_connection: bool,
@@ -66,30 +67,30 @@ impl SourceReading {
     }
 }
 
-/// A member's place in the protocol.
+/// A member's Raft state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftPosition {
     pub role: Role,
     pub term: Option<u64>,
     pub vote: Option<String>,
-    /// `None` with `reports_leader`: it has no leader.
+    /// The leader's ID. `None` means no leader if `reports_leader` is true, and otherwise unknown.
     pub leader: Option<String>,
     pub reports_leader: bool,
     pub commit: Option<u64>,
-    /// The index and the term of its last entry.
+    /// The index and the term of the last log entry.
     pub last: Option<(u64, u64)>,
-    /// On a leader, if the engine shows them.
+    /// The progress of the followers, if this member is the leader and reports it.
     pub followers: Option<Vec<ListedFollower>>,
-    /// The time since it heard from a leader, if the engine reports it.
+    /// The time since the last message from a leader, if the engine reports it.
     pub leader_silent_us: Option<u64>,
-    /// The time since it heard from each peer, where the engine reports it.
+    /// The microseconds since the last message from each peer, if the engine reports them.
     pub heard: BTreeMap<String, u64>,
-    /// It leads, and would have stepped down promptly without a majority.
+    /// Whether the member is a leader that would step down promptly without a majority.
     pub has_lease: bool,
 }
 
 impl RaftPosition {
-    /// A position of which only the role is known.
+    /// Returns a state in which only the role is known.
     #[must_use]
     pub const fn of(role: Role) -> Self {
         Self {
@@ -120,11 +121,11 @@ pub struct ListedFollower {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedMember {
     pub id: String,
-    /// Empty if it is unknown.
+    /// The member's name, or an empty string if it is unknown.
     pub name: String,
     /// The API address that only this member advertises.
     pub address: Option<String>,
-    /// Where its peers expect it, as `HOST:PORT` or a URL.
+    /// The member's Raft address, as `HOST:PORT` or a URL.
     pub peer_address: String,
     pub is_learner: bool,
     pub has_never_started: bool,
@@ -134,12 +135,12 @@ pub struct ListedMember {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterAlarm {
     pub kind: AlarmKind,
-    /// `None`: the member that answered.
+    /// The affected member, or `None` for the member that responded.
     pub member: Option<String>,
     pub text: String,
 }
 
-/// Totals since a process started. They mean something only as differences.
+/// Cumulative counters since the process started.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CounterSample {
     /// When the process started, in milliseconds since 1970.
@@ -155,20 +156,21 @@ pub struct CounterSample {
 /// A cumulative histogram of disk syncs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyncHistogram {
-    /// Rising upper bounds in seconds, each with the number of syncs that took at most so long. The last is infinite.
+    /// The upper bounds in seconds, ascending, each with its cumulative count. The last bound is
+    /// infinite.
     pub buckets: Vec<(f64, u64)>,
     pub sum_seconds: f64,
 }
 
-/// Why a call gave no reading.
+/// The error of a failed poll.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SourceError {
-    /// The id of the member, if it responded far enough to show that.
+    /// The member's ID, if it was received before the failure.
     pub member: Option<String>,
     pub failure: ConnectFailure,
     /// What went wrong, and what to try.
     pub why: String,
-    /// Asking again soon will give the same result.
+    /// Whether an immediate retry would fail in the same way.
     pub is_lasting: bool,
 }
 
@@ -178,13 +180,13 @@ impl SourceError {
         Self { member: None, failure, why: why.into(), is_lasting: false }
     }
 
-    /// The member responds, and shows why it has no Raft state.
+    /// Returns the error for a member that responds, but reports why it has no Raft state.
     #[must_use]
     pub fn reported(cause: Cause, why: impl Into<String>) -> Self {
         Self::new(ConnectFailure::Reported(cause), why)
     }
 
-    /// The reply cannot be parsed, or is not what the call should give.
+    /// Returns the error for an unparsable or unexpected reply.
     #[must_use]
     pub fn malformed(why: impl std::fmt::Display) -> Self {
         Self::new(ConnectFailure::Other, format!("unexpected reply: {why}"))

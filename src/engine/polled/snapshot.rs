@@ -10,14 +10,15 @@ use crate::raft::Role;
 
 const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
 
-/// Builds the view. `absence` explains a listed member that has no reading, or returns `None` if no endpoint may be that member.
+/// Builds the view. `absence` returns the error for a member without a reading, or `None` if no
+/// endpoint leads to that member.
 pub fn view(
     spec: &TrackSpec,
     directory: &mut Directory,
     mut readings: Vec<SourceReading>,
     absence: impl Fn(&ListedMember) -> Option<SourceError>,
 ) -> ClusterView {
-    // The member list of the newest leader counts.
+    // Sort so that the member list of the leader with the highest term is used.
     readings.sort_by_key(|reading| reading.position.as_ref().map(|it| (it.role == Role::Leader, it.term)));
     let members = readings.iter().rev().find_map(|reading| reading.members.clone()).unwrap_or_default();
     let mut view = ClusterView { pace: Pace::REAL, ..ClusterView::default() };

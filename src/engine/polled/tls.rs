@@ -1,4 +1,4 @@
-//! TLS 1.2 and 1.3 towards other engines. Unlike raft-tui's own nodes, their servers are verified by host name.
+//! The TLS 1.2 and 1.3 client for other engines. It verifies servers by host name.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::model::{Cause, ConnectFailure};
 use crate::transport::net::Wire;
 use crate::transport::tls::{self, TlsError};
 
-/// The CAs to trust, and perhaps a client certificate.
+/// The trusted CAs and an optional client certificate.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     /// The name to verify instead of the host.
@@ -52,7 +52,8 @@ impl ResolvesClientCert for Offer {
 pub(in crate::engine) struct Secured {
     pub(in crate::engine) wire: Wire,
     pub(super) certificate: Option<ServerCertificate>,
-    /// What to say if the server closes the connection at once: with TLS 1.3, it rejects a client only after the handshake.
+    /// The error message to use if the server closes the connection immediately. A TLS 1.3 server
+    /// rejects clients only after the handshake.
     pub(super) if_closed: Option<&'static str>,
 }
 
@@ -71,7 +72,8 @@ impl ClientTls {
             };
             let signer = provider.key_provider.load_private_key(tls::read_key(key)?).map_err(unfit)?;
             let certified = CertifiedKey::new(tls::read_certificates(cert)?, signer);
-            // Other errors only mean that rustls cannot parse the certificate, as with X.509 version 1. Servers may accept it.
+            // Other errors only mean that rustls cannot parse the certificate, as with X.509
+            // version 1. Servers may accept it.
             match certified.keys_match() {
                 Err(error @ rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => Err(unfit(error)),
                 Ok(()) | Err(_) => Ok(Arc::new(certified)),
@@ -95,7 +97,6 @@ impl ClientTls {
         self.was_accepted.load(Ordering::Relaxed)
     }
 
-    /// Makes the handshake.
     pub(in crate::engine) async fn connect(
         &self,
         wire: Wire,
@@ -120,7 +121,8 @@ impl ClientTls {
     }
 }
 
-/// Makes a handshake only to read the certificate. The client certificate is offered, so that the server logs no rejection.
+/// Makes a handshake only to read the certificate. The client certificate is offered, so that the
+/// server logs no rejection.
 pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<ServerCertificate> {
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
     let inspector = Arc::new(Inspector::default());

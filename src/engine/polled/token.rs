@@ -1,4 +1,5 @@
-//! A bearer token that another program may replace in its file, as an agent does before the token expires.
+//! A bearer token that another program may replace in its file, as an agent does before the token
+//! expires.
 
 use std::path::PathBuf;
 use std::sync::Mutex;

@@ -1,4 +1,5 @@
-//! Reads the member list, and finds out which member an address leads to. A standby does not report its own id.
+//! Reads the member list, and finds out which member an address leads to. A standby does not report
+//! its own id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -23,7 +24,7 @@ use crate::transport::address;
 use crate::transport::resolve::resolve;
 use crate::util::sync::lock;
 
-/// These calls appear in Vault's audit log, so they are rare.
+/// The member list is read rarely, because the calls appear in Vault's audit log.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a denial or a rate limit.
 pub(super) const REFUSED_INTERVAL: Duration = Duration::from_mins(1);
@@ -32,7 +33,7 @@ const HA_STATUS: &str = "/v1/sys/ha-status";
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Autopilot updates its state this often, so its ages may be that much too low.
+/// Autopilot's update interval. The contact times that it reports may be too low by this much.
 const AUTOPILOT_INTERVAL_US: u64 = 2_000_000;
 
 const NEEDS_TOKEN: &str = "the member list needs a valid token that can read sys/storage/raft/autopilot/state and sys/ha-status: set VAULT_TOKEN or --token-file";
@@ -42,9 +43,10 @@ pub(super) struct Cluster {
     pub(super) options: EngineOptions,
     token: BearerToken,
     pub(super) list: Mutex<List>,
-    /// Members are identified by the list, so all wait for the first attempt to read it.
+    /// Completes after the first attempt to read the member list, which all pollers need to
+    /// identify their member.
     pub(super) first_attempt: OnceCell<()>,
-    /// The member that last said that it is active, and when, by cluster id.
+    /// For each cluster ID, the member that last reported itself as active, and when.
     pub(super) active: Mutex<BTreeMap<Option<String>, (String, Instant)>>,
     /// The member that was last active at each address.
     pub(super) identified: Mutex<BTreeMap<String, String>>,
@@ -56,15 +58,15 @@ pub(super) struct List {
     pub(super) members: Vec<ListedMember>,
     /// API addresses that several members advertise.
     pub(super) shared: BTreeSet<String>,
-    /// The active member and its time without contact to each other member. Both are cleared when a call fails.
+    /// The active member. This field and `ages_us` are cleared when a call fails.
     pub(super) leader: Option<String>,
     pub(super) ages_us: BTreeMap<String, u64>,
     pub(super) error: Option<SourceError>,
     tried_at: Option<Instant>,
-    /// How many attempts in a row the active member has left unanswered, or failed with an internal error.
+    /// The number of consecutive timeouts or internal errors from the active member.
     failures: u32,
     progress: ReportedProgress,
-    /// A member that runs at another cluster address than Raft has for it, with that address.
+    /// A member whose cluster address differs from the Raft configuration, and its actual address.
     moved: Option<(ListedMember, String)>,
 }
 
@@ -87,7 +89,8 @@ fn port(address: &str) -> Option<u32> {
 }
 
 impl List {
-    /// Takes the endpoints for the voters, because the real list cannot be read.
+    /// Builds a list that assumes one voter per endpoint, for use when the real list is
+    /// unavailable.
     pub(super) fn assumed(addresses: &[String]) -> Self {
         let member = |it: &String| ListedMember {
             id: it.clone(),
@@ -99,7 +102,8 @@ impl List {
         Self { members: addresses.iter().map(member).collect(), ..Self::default() }
     }
 
-    /// The member with this API or cluster address. By default, the cluster port follows the API port.
+    /// Finds the member with this API or cluster address. The cluster port defaults to the API port
+    /// plus one.
     pub(super) async fn member_at(&self, address: &str) -> Option<String> {
         let is_exact =
             |member: &&ListedMember| member.peer_address == address || member.address.as_deref() == Some(address);
@@ -118,7 +122,7 @@ impl List {
         join_all(matches).await.into_iter().flatten().next()
     }
 
-    /// Adds what the active member reports about the others.
+    /// Adds the active member's reports about its peers to a reading.
     pub(super) async fn add_peers(&self, reading: &mut SourceReading) {
         reading.peers = self.peers();
         self.progress.apply(reading);
@@ -133,7 +137,8 @@ impl List {
         }
     }
 
-    /// The problem of an active member that passes its health check, but serves no requests with a token.
+    /// The problem of an active member that passes its health check, but serves no requests with a
+    /// token.
     pub(super) fn active_problem(&self) -> Option<(Cause, String)> {
         (self.failures > 1).then(|| {
             (Cause::RequestsFail, "its health check responds, but requests with a token time out or fail".to_owned())
@@ -161,7 +166,8 @@ impl List {
         self.ages_us = listed.iter().filter_map(|(member, age_us)| Some((member.id.clone(), (*age_us)?))).collect();
         let former = std::mem::replace(&mut self.members, listed.into_iter().map(|(member, _)| member).collect());
         self.progress.update(read::standby_indices(autopilot));
-        // A member that reports to autopilot is unsealed, and so must be one of the servers in `ha_status`.
+        // A member that reports to autopilot is unsealed, and so must be one of the servers in
+        // `ha_status`.
         let is_unmatched = |it: &&mut ListedMember| {
             it.address.is_none() && self.ages_us.get(&it.id).is_some_and(|us| *us < 2 * HEARTBEAT_US)
         };
@@ -198,8 +204,8 @@ impl Cluster {
         }
     }
 
-    /// The member behind a forwarded port. Ports that have not led to an active member are paired
-    /// with the other members in the order of their names, as the manual asks users to list them.
+    /// Guesses the member behind a forwarded port. Unidentified endpoints are paired with the
+    /// remaining members in name order, which is how the guide tells users to list them.
     pub(super) fn member_by_order(&self, list: &List, address: &str) -> Option<String> {
         let mut ports: Vec<_> = self.options.addresses.iter().collect();
         let mut ids: Vec<_> = list.members.iter().map(|member| &member.id).collect();
@@ -241,18 +247,19 @@ impl Cluster {
         let was_refused = list.error.as_ref().is_some_and(|error| error.is_lasting);
         let interval = match &list.error {
             Some(_) if was_refused => REFUSED_INTERVAL,
-            // A member that has just become active can end the errors of an election. One failure may be an accident.
+            // Retry immediately after an election, or after a single failure that may be transient.
             Some(_) if is_newly_active || list.failures == 1 => Duration::ZERO,
             Some(_) | None => INTERVAL,
         };
         (was_refused && self.token.reload()) || list.tried_at.is_none_or(|at| at.elapsed() >= interval)
     }
 
-    /// Reads the list through a member of this cluster; a standby forwards the calls. The previous members stay if that fails.
+    /// Reads the member list, or keeps the previous members on failure. A standby forwards the
+    /// calls to the active member.
     pub(super) async fn read_list(&self, channel: &mut Channel, state: &OwnState) {
         let replies = match self.get(channel, "/v1/sys/storage/raft/autopilot/state").await {
             Ok(autopilot) => self.get(channel, HA_STATUS).await.map(|ha_status| (autopilot, ha_status)),
-            // An internal error may concern only this call.
+            // Try a second endpoint, to see whether the internal error affects all requests.
             Err(error) if error.failure == ConnectFailure::Reported(Cause::RequestsFail) => {
                 match self.get(channel, HA_STATUS).await {
                     Ok(_) => Err(SourceError { failure: ConnectFailure::Other, ..error }),

@@ -20,7 +20,7 @@ use crate::raft::Role;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 
-/// How long a member's own claim to be active counts as evidence for the standbys.
+/// How long a member that reported itself as active is assumed to be the leader of the standbys.
 const CONFIRMED_FOR: Duration = Duration::from_secs(3);
 
 /// How many connections are made to find an unsealed member behind a load balancer.
@@ -61,7 +61,8 @@ impl Member {
         Ok((state, reply))
     }
 
-    /// If the only listed address leads to a sealed member, this tries whether it also leads to others.
+    /// Reads the member's state. If the only endpoint is sealed, reconnects in case it is a load
+    /// balancer with unsealed members.
     async fn ask(&mut self) -> Result<(OwnState, Reply), SourceError> {
         let (mut state, mut reply) = self.ask_once().await?;
         let list = lock(&self.cluster.list).clone();
@@ -80,7 +81,8 @@ impl Member {
         Ok((state, reply))
     }
 
-    /// Reads the list in the cluster that most endpoints belong to, from its active member if that is listed.
+    /// Reads the member list of the cluster that most endpoints belong to, preferably from the
+    /// active member.
     async fn find_list(cluster: &Arc<Cluster>) {
         let mut members: Vec<_> = cluster.options.addresses.iter().map(|address| Self::new(cluster, address)).collect();
         let replies = join_all(members.iter_mut().map(Self::ask)).await;
@@ -113,13 +115,13 @@ impl Member {
         }
     }
 
-    /// The member that has just confirmed that it is active in the cluster of `state`.
+    /// Returns the member that recently reported itself as active in the same cluster as `state`.
     fn confirmed_active(&self, state: &OwnState) -> Option<String> {
         let active = lock(&self.cluster.active);
         active.get(&state.health.cluster_id).filter(|(_, at)| at.elapsed() < CONFIRMED_FOR).map(|(id, _)| id.clone())
     }
 
-    /// The reading if the member list is unavailable. Addresses then replace the ids.
+    /// Builds a reading without a member list, using addresses as member IDs.
     async fn read_unlisted(&self, state: &OwnState, error: Option<SourceError>) -> SourceReading {
         let list = List::assumed(&self.cluster.options.addresses);
         let has_several = list.members.len() > 1;
@@ -163,7 +165,8 @@ impl Member {
             (Some(id), ..) => state.reading(id, named, confirmed),
             (None, ..) if state.health.sealed => return Err(SourceError::reported(Cause::Sealed, "it is sealed")),
             (None, Some(id), _) if state.is_active() => state.reading(&id, None, None),
-            // This standby cannot be identified, but the list that it forwards is the active member's own report.
+            // This standby cannot be identified. Report the active member instead, whose list it
+            // has forwarded.
             (None, _, Some(id)) => SourceReading {
                 position: Some(RaftPosition {
                     leader: Some(id.clone()),
@@ -203,7 +206,7 @@ impl Member {
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
         let cluster = Arc::clone(&self.cluster);
-        // The first attempt may wait for a frozen member, and so may this call.
+        // Run both calls concurrently, because each may wait for a frozen member.
         let ((), asked) =
             tokio::join!(async { *cluster.first_attempt.get_or_init(|| Self::find_list(&cluster)).await }, self.ask());
         let (state, reply) = asked?;

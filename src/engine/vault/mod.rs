@@ -1,7 +1,7 @@
 //! Vault with integrated storage, read-only.
 //!
-//! Every member is asked for its own state, without a token. The token is used only for the member list. Nothing here accepts
-//! or sends an unseal key.
+//! Every member is asked for its own state, without a token. The token is used only for the member
+//! list. Nothing here accepts or sends an unseal key.
 
 mod list;
 mod member;
@@ -28,7 +28,8 @@ pub(super) const VARIABLES: ClientVariables = ClientVariables {
     ..ClientVariables::NONE
 };
 
-/// Standbys report to the active member at this interval, whatever the election timeout. It is also the default of that timeout.
+/// The fixed interval at which standbys contact the active member. It equals the default election
+/// timeout.
 const HEARTBEAT_US: u64 = 5_000_000;
 
 /// The first release whose standbys report their contact with the active member.

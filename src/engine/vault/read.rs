@@ -1,4 +1,5 @@
-//! Translates Vault's replies. A listener may redact addresses, names and versions, so an absent field proves nothing.
+//! Translates Vault's replies. A listener may redact addresses, names and versions, so an absent
+//! field proves nothing.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,7 @@ pub(super) struct VaultHealth {
     last_request_forwarding_heartbeat_ms: Option<u64>,
 }
 
-/// What one member says about itself.
+/// The state that a member reports about itself.
 pub(super) struct OwnState {
     pub(super) health: VaultHealth,
     /// The reply of `/v1/sys/leader`. It is null for a sealed member, and under a rate limit.
@@ -71,8 +72,8 @@ impl OwnState {
         Ok(())
     }
 
-    /// Fails if the server reports no Raft index. With `ha_storage "raft"` it reports none either,
-    /// and only the member list then shows that it runs Raft.
+    /// Fails if the server reports no Raft index. Servers with `ha_storage "raft"` also report
+    /// none, so call this only if the member list is unavailable.
     pub(super) fn check_index(&self) -> Result<(), SourceError> {
         if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
             let why = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
@@ -97,10 +98,12 @@ impl OwnState {
         SourceReading { member: Some(id.to_owned()), cluster, cluster_name, ..SourceReading::default() }
     }
 
-    /// The reading of the member `id`. `named` is the member that it calls active, and `confirmed` one that has just said so itself.
+    /// Builds the reading of member `id`. `named` is the leader according to this member, and
+    /// `confirmed` is the member that recently reported itself as active.
     pub(super) fn reading(&self, id: &str, named: Option<String>, confirmed: Option<String>) -> SourceReading {
         let health = &self.health;
-        // A standby that is cut off keeps naming the last active member, so the name alone is not evidence.
+        // A standby that is cut off keeps naming the last active member, so the name alone is not
+        // evidence.
         let leader = match health.ha_connection_healthy {
             _ if self.is_active() => Some(id.to_owned()),
             _ if health.sealed => None,
@@ -131,8 +134,8 @@ impl OwnState {
     }
 }
 
-/// The members in autopilot's state, each with the time since the active member last had contact with it.
-/// `/v1/sys/ha-status` has the API addresses of those that are unsealed.
+/// The members in autopilot's state, each with the time since the active member last had contact
+/// with it. `/v1/sys/ha-status` has the API addresses of those that are unsealed.
 pub(super) fn members(autopilot: &Value, ha_status: &Value) -> Vec<(ListedMember, Option<u64>)> {
     let nodes = || ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let member = |(name, server): (&String, &Value)| {
@@ -163,7 +166,8 @@ pub(super) fn standby_indices(autopilot: &Value) -> BTreeMap<String, u64> {
     standbys.filter_map(|(id, server)| Some((id.clone(), server["last_index"].as_u64()?))).collect()
 }
 
-/// The cluster and API addresses of the running servers whose cluster address belongs to none of `members`.
+/// The cluster and API addresses of the running servers whose cluster address belongs to none of
+/// `members`.
 pub(super) fn unlisted(ha_status: &Value, members: &[ListedMember]) -> Vec<(String, Option<String>)> {
     let nodes = ha_status["data"]["nodes"].as_array().into_iter().flatten();
     let addresses =

@@ -1,4 +1,5 @@
-//! What every engine must do: `status`, `why`, `check`, recordings and every pane work, and unknown is never shown as healthy.
+//! Tests that `status`, `why`, `check`, recordings and all panes work with every engine, and never
+//! show an unknown state as healthy.
 //!
 //! The minimal engine reports only its role, term and commit index.
 
@@ -97,7 +98,8 @@ fn document(view: &ClusterView) -> Value {
     serde_json::to_value(StatusDocument::of(view)).expect("it is JSON")
 }
 
-/// Runs a cluster of three members with a leader through everything that shows it. Returns the text of all panes.
+/// Checks every report and pane for a three-member cluster with a leader. Returns their combined
+/// text.
 fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     let (leader, status) = (view.leader().expect("one leads"), document(view));
     let name = leader.id.to_string();

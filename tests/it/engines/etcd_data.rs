@@ -1,4 +1,5 @@
-//! Members of etcd whose data differs, and busy ones whose data does not.
+//! Tests that diverged data on etcd members is detected, and that busy members cause no false
+//! alarm.
 
 use std::time::{Duration, Instant};
 
@@ -75,7 +76,7 @@ fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
     cluster.shell.ok("grep -q intact-value backup && ! grep -q broken-value backup");
 }
 
-/// `SOAK_SECONDS` makes it repeat its disturbances for that long.
+/// Set `SOAK_SECONDS` to repeat the maintenance for that long.
 #[test]
 #[ignore = "needs etcd"]
 fn maintenance_under_writes_raises_no_alarm() {

@@ -1,4 +1,5 @@
-//! What `status`, `why` and `check` say about faults of real etcd members. Each command starts after the fault.
+//! What `status`, `why` and `check` say about faults of real etcd members. Each command starts
+//! after the fault.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The traps in etcd's replies, on what real members answered (`tests/fixtures/etcd`).
+//! Tests the etcd parsers on replies recorded in `tests/fixtures/etcd`.
 
 use std::path::Path;
 
@@ -58,7 +58,7 @@ fn status_gives_no_term_and_hexadecimal_ids() {
 #[test]
 fn alarms_come_from_status_or_from_health() {
     let error = "memberID:17174464447603321257 alarm:NOSPACE ";
-    // Field 8, and the quota of etcd 3.6 in field 12.
+    // Append an error as field 8, and the quota of etcd 3.6 as field 12.
     let message = [&fixture("status.pb")[..], &[0x42, error.len() as u8], error.as_bytes(), &[0x60, 100]].concat();
     let reading = read::status(&message).expect("it is valid");
     let alarm = &reading.alarms.expect("it shows alarms")[0];

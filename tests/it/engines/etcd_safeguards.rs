@@ -9,10 +9,10 @@ use crate::support::http;
 use crate::support::secured_etcd::{ARMED, SecuredEtcd};
 use crate::support::wait::{retry_async, until, until_async};
 
-/// An unplanned election would end an operation.
+/// A long election timeout, because an unplanned election would abort the operation under test.
 const CALM: &[&str] = &["--election-timeout=4000"];
 
-/// How many calls that change something a member has answered.
+/// Returns the number of mutating calls that a member has handled.
 fn changes(etcd: &Etcd, member: usize) -> u64 {
     let methods = ["MoveLeader", "MemberAdd", "MemberPromote", "MemberRemove", "Compact", "Defragment", "Alarm"];
     let (_, page) = http::request(&etcd.address(member, METRICS_PORT), "GET", "/metrics").unwrap_or_default();
@@ -34,7 +34,8 @@ fn assert_blames(result: &Result<StepResult, EtcdError>, member: usize) {
     assert!(matches!(result, Err(EtcdError::Refused(why)) if why.starts_with(&Etcd::name(member))), "{result:?}");
 }
 
-/// Runs each step twice: while cp-c is frozen, when it must change nothing, and again after cp-c has resumed.
+/// Runs each step twice. The step must be refused while cp-c is frozen, and succeed after cp-c
+/// resumes.
 async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> String {
     let (etcd, (mut operator, plan)) = (&cluster.etcd, plan(cluster, &operation).await);
     let mut texts = Vec::new();
@@ -83,7 +84,8 @@ async fn a_membership_change_stops_at_any_step_when_a_member_fails() {
     assert_eq!(cluster.etcdctl(1, "member list").stdout.lines().count(), 3);
 }
 
-/// Freezes cp-c once the leader has answered the first attempt. Returns false if the step succeeded before that.
+/// Freezes cp-c once the leader has answered the first attempt. Returns false if the step succeeded
+/// before that.
 async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator, EtcdPlan)) -> bool {
     let before = changes(&cluster.etcd, 0);
     let freeze = async {
@@ -108,7 +110,8 @@ async fn retry_stops(cluster: &SecuredEtcd, (mut operator, plan): (EtcdOperator,
 async fn a_retry_of_add_or_remove_stops_when_a_member_fails() {
     let add = EtcdOperation::Add { name: "cp-d".into(), peer_url: "http://127.0.0.1:1".into() };
     for operation in [EtcdOperation::Remove("cp-b".into()), add] {
-        // etcd refuses these for five seconds after a restart. A slow machine may miss that period.
+        // etcd refuses membership changes for five seconds after a restart. Retry if a slow machine
+        // misses that window.
         for attempt in 1.. {
             let Some(mut cluster) = SecuredEtcd::start(CALM) else { return };
             let planned = plan(&cluster, &operation).await;
@@ -131,7 +134,8 @@ async fn a_retry_of_promote_stops_when_a_member_fails() {
     cluster.etcdctl(0, &format!("member add cp-d --learner --peer-urls {url}"));
     cluster.etcd.join("--initial-cluster-state existing");
     let planned = plan(&cluster, &EtcdOperation::Promote("cp-d".into())).await;
-    // It refuses to promote a learner that lacks a tenth of the log.
+    // Make the learner lag, because etcd refuses to promote a learner that lacks a tenth of the
+    // log.
     cluster.etcd.cut(&[(0, 3)]);
     let commit = |member| cluster.etcd.raft_status(member).and_then(|status| status["commit"].as_u64()).unwrap();
     until("the learner to lag", || {
@@ -148,7 +152,8 @@ fn a_member_of_another_cluster_is_named_and_never_used() {
         let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
         cluster.make_leader(1);
         if keeps_cluster_id {
-            // The others would exit if it told them that they are removed.
+            // Isolate cp-a, because the other members would exit on learning that it has removed
+            // them.
             cluster.etcd.cut(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
             cluster.etcd.restart_with(0, "--force-new-cluster");
         } else {

@@ -1,4 +1,5 @@
-//! A server that answers slowly, endlessly or with nonsense is a missing source: the command ends, and says so.
+//! Tests that slow, endless or malformed replies are reported as missing sources, and never hang a
+//! command.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +11,7 @@ use crate::support::command::{Ran, run};
 const VARS: &str = r#"{"cmdline": ["etcd", "--name=a\u001b[31m b"], "raft.status": {"id": "1", "term": 2, "vote": "1", "commit": 18446744073709551615,
     "lead": "1", "raftState": "StateLeader", "progress": {"1": {"match": 18446744073709551615, "next": 0, "state": "?"}}}}"#;
 
-/// Runs `status` against a server that gives every request, by its path, to `answer`.
+/// Runs `status` against a mock server that calls `answer` with the path of each request.
 fn status_of(answer: fn(&str, &mut TcpStream) -> std::io::Result<()>) -> Ran {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound");

@@ -1,4 +1,5 @@
-//! Other Raft implementations: parsers on recorded replies, the interface that all engines share, and real servers.
+//! Other Raft implementations: parsers on recorded replies, the interface that all engines share,
+//! and real servers.
 
 mod conformance;
 mod deployments;

@@ -24,7 +24,8 @@ fn text(value: &Value) -> String {
     value.as_str().expect("a string").to_owned()
 }
 
-/// One address from the client's own variable is enough, nothing can be changed, and no secret is stored.
+/// Checks that one address from the client's variable is enough, that writes are refused, and that
+/// no secret is stored.
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
     assert!(servers.run("submit --access operator SET a 1").has(&["only watches"]));
@@ -105,7 +106,7 @@ fn loses_its_followers(mut servers: Servers) {
     let [_, one, other] = servers.by_role();
     is_watched_safely(&servers);
     servers.kill(one);
-    // At once, while autopilot still reports a healthy cluster.
+    // Check immediately, while autopilot still reports a healthy cluster.
     let check = servers.run("check --expect 3 -o json");
     assert!(
         check.code == 1 && check.has(&[&format!("s{one}"), "is unreachable"]) && check.json()["tolerates"] == 0,

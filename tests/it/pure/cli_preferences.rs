@@ -1,4 +1,4 @@
-//! `config.toml`: what a person prefers, and what is wrong with it.
+//! Tests for parsing `config.toml`.
 
 use std::path::Path;
 

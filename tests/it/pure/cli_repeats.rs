@@ -8,7 +8,7 @@ fn happened(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
     ClusterEvent { number: at_ms, at_us: at_ms * 1_000, what: ClusterEventKind::Node { node: NodeId(node), event } }
 }
 
-/// Two lines an attempt, five attempts a second.
+/// Generates failed election attempts, 200 ms apart, with two events each.
 fn attempts(node: u64, from_ms: u64, count: u64) -> impl Iterator<Item = ClusterEvent> {
     (0..count).flat_map(move |number| {
         let at_ms = from_ms + number * 200;
@@ -45,7 +45,7 @@ fn what_is_done_in_vain_is_told_first_then_ever_less_often_and_its_count_in_the_
 #[test]
 fn nothing_else_is_folded_with_it() {
     let mut repeats = Repeats::new(Form::Sentences);
-    // Another node, another time, and something else in between are all a new beginning.
+    // Another node, a long gap or an unrelated event each start a new series.
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 3)).len(), 2);
     assert_eq!(lines(&mut repeats, attempts(2, 3_000, 1)).len(), 2);
     let later = lines(&mut repeats, attempts(3, 9_000, 1));

@@ -1,4 +1,4 @@
-//! Client by lines, submit, read and ctl, over clusters in this process.
+//! Tests `client`, `submit`, `read` and `ctl` on in-process clusters.
 
 use std::future::ready;
 use std::path::Path;
@@ -31,7 +31,7 @@ async fn the_session_of_a_client_is_what_stands_in_the_golden_files() {
     let mut out = Shared::default();
     let written = out.clone();
     let typing = async {
-        // One after another, so that the answers have an order.
+        // Send one request at a time, so that the order of the responses is deterministic.
         for (number, line) in asked.lines().enumerate() {
             sender.send(line.to_owned()).expect("it reads");
             let answered = async {
@@ -135,7 +135,7 @@ async fn a_local_read_is_answered_where_nobody_leads() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
-    // The store refuses it: certainly without effect.
+    // The state machine rejects this command, so it certainly has no effect.
     let (session, guard) = started(1, &["wait leader", "submit SET a text"]).await;
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let arguments = SubmitArguments { command: words("INCR a"), ..SubmitArguments::default() };
@@ -144,7 +144,7 @@ async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
     assert!(String::from_utf8_lossy(&err).starts_with("failed without any effect"), "{err:?}");
     guard.ended().await;
 
-    // It was sent to a leader that nobody answers: unknown.
+    // An isolated leader accepts this command but cannot commit it, so the outcome is unknown.
     let (session, guard) = started(3, &["wait leader", "isolate all"]).await;
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let via = session.view.borrow().leader().map(|leader| leader.id);
@@ -189,7 +189,7 @@ async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
     let went = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
     let error = went.expect_err("it is not allowed");
     assert!(error.is::<NotAllowed>() && Exit::of(&error) == Exit::Refused, "{error}");
-    // A split vote costs a term, so the leader's may be any.
+    // The leader's term is not checked, because a split vote may have increased it.
     let says = |what| error.to_string().contains(what);
     assert!(says("which leads term ") && says("; 1 of 3 nodes would stop counting"), "{error}");
     assert!(out.is_empty(), "nothing was begun");

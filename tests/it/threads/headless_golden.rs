@@ -1,5 +1,6 @@
-//! What programs read, compared with `tests/golden/headless/`: clusters are played, so that each line is the same each time.
-//! `BLESS=1 cargo test --test it threads::headless_golden` writes them anew; look at the difference.
+//! Compares JSON output with `tests/golden/headless/`, using mock sessions for determinism.
+//!
+//! Run `BLESS=1 cargo test --lib cli::tests::golden` to update the files.
 
 use raft_tui::node::ClientOutcome;
 use std::path::Path;
@@ -32,7 +33,7 @@ use super::headless_status::troubled;
 use crate::support::headless::Shared;
 use crate::support::views::{ALL, applied_answer, deaf, drill, half_heard, healthy, value_answer};
 
-/// Compares with what stands there; `BLESS=1` writes it.
+/// Compares text with a golden file, or updates the file if `BLESS` is set.
 fn compare(name: &str, found: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/headless").join(name);
     if std::env::var_os("BLESS").is_some() {
@@ -42,7 +43,7 @@ fn compare(name: &str, found: &str) {
     assert_eq!(found, wanted, "{name}; if it should be so, run with BLESS=1 and look at the difference");
 }
 
-/// The other ends of a session.
+/// The cluster's side of a mock session.
 struct Played {
     asked: mpsc::Receiver<Request>,
     told: mpsc::Sender<Observation>,
@@ -73,12 +74,12 @@ impl Played {
         self.told.send(Observation::Event(Arc::new(happened))).await.expect("it is heard");
     }
 
-    /// Answers each operation with the next of these, the last with that it is done.
+    /// Responds to each request with the next of `answers`, and then with `Answer::Done`.
     async fn answers(mut self, answers: Vec<Answer>) {
         let mut answers = answers.into_iter();
         while let Some(Request { id, .. }) = self.asked.recv().await {
             let answer = answers.next().unwrap_or_else(|| Answer::Done("all nodes stopped".into()));
-            // Whoever has gone needs no answer.
+            // The command may already have dropped its session.
             let _ = self.told.send(Observation::Answered { id, answer }).await;
         }
     }
@@ -234,7 +235,8 @@ async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
         Answer::Refused { code: RefusalCode::Invalid, why: "arm first".into() },
         Answer::TimedOut { why: "n1 lacks 12 entries".into() },
     ];
-    // What happened is there before the first answer; the gap is what found no room.
+    // Queue the events before the first response. The gap in their numbers simulates dropped
+    // events.
     played.happens(1, leads()).await;
     played.happens(2, crashed()).await;
     played.happens(9, ClusterEventKind::Clock { what: "the clock stands still".into() }).await;
@@ -249,7 +251,7 @@ async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
     let program = format!("\"program\":\"{}\"", env!("CARGO_PKG_VERSION"));
     assert!(text.contains(&program), "{text}");
     let text = text.replacen(&program, "\"program\":\"(its version)\"", 1);
-    // An event may be told before or after the line that is read first: kinds keep their own order.
+    // Events and responses may interleave in any order, so move the responses to the end.
     let mut lines: Vec<_> = text.lines().collect();
     lines.sort_by_key(|line| line.starts_with("{\"e\":\"answer\""));
     compare("session.jsonl", &(lines.join("\n") + "\n"));

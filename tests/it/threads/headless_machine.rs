@@ -1,4 +1,4 @@
-//! Subcommands over a cluster whose machine is not the key-value store: they speak its commands.
+//! Tests the subcommands on a cluster with a custom state machine.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
     guard.ended().await;
 }
 
-/// A console knows of a cluster elsewhere only what its machine is called.
+/// An attached console knows only the name of the cluster's state machine.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attached_console_submits_the_commands_of_any_machine() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -112,7 +112,7 @@ async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options(
     guard.ended().await;
 
     let (session, guard) = ledger().await;
-    // Without a line to answer, it may end before it looks at the session.
+    // With empty input, `client` could exit before it checks the state machine.
     let line = std::io::Cursor::new(br#"{"op":1,"f":"get","k":"x"}"#.to_vec());
     let error = client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &End::never()).await;
     assert!(error.expect_err("no such thing").to_string().contains("use `submit`"));

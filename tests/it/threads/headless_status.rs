@@ -1,4 +1,4 @@
-//! Status, check and watch: from pictures that are made up, and from clusters in this process.
+//! Tests `status`, `check` and `watch` on constructed views and on in-process clusters.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,7 +22,8 @@ use crate::support::headless::{Shared, started};
 use crate::support::mutants;
 use crate::support::views::{change, deaf, healthy, leader};
 
-/// Five nodes elsewhere: n2 is not reached, n4 lags, n5 was never heard, n1 believes that it still leads.
+/// Returns a five-node view in which n1 is a stale leader, n2 is unreachable, n4 lags, and n5 has
+/// never responded.
 pub(super) fn troubled() -> ClusterView {
     let mut view = ClusterView { name: "prod".into(), ..healthy(5) };
     (view.session.hosting, view.session.mode) = (Hosting::Attached, SessionMode::Observe);
@@ -77,7 +78,7 @@ fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/status").join(name)
 }
 
-/// Compares with what stands there; `BLESS=1` writes it.
+/// Compares text with a golden file, or updates the file if `BLESS` is set.
 fn compare(name: &str, found: &str) {
     let path = golden(name);
     if std::env::var_os("BLESS").is_some() {
@@ -108,7 +109,7 @@ fn the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached() {
     }
 }
 
-/// What the table says of fault injection.
+/// Extracts the text about fault injection from the status table.
 fn told_of_faults(view: &ClusterView) -> Option<String> {
     let text = table(view).join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
     let (_, from) = text.split_once("fault injection is allowed: ")?;
@@ -282,14 +283,14 @@ async fn watch_tells_a_change_of_leader_and_ends_when_it_is_asked_to() {
                 let leader = view.leader().filter(|leader| leader.id != old)?;
                 Some(format!("{} leads term {}: a majority voted for it", leader.id, leader.term?))
             };
-            // A split vote costs a term, so only the cluster knows which one is won.
+            // Read the new term from the view, because a split vote may have skipped a term.
             let won = next(&view.wait_for(|view| next(view).is_some()).await.expect("it lives")).expect("it leads");
             while !told(&won) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
         tokio::time::timeout(within, waited).await.unwrap_or_else(|_| panic!("{}", written.text()));
-        // What the view has, its reader has seen by the next picture.
+        // Wait for `watch` to print a second status line.
         while written.lines().iter().filter(|line| line.starts_with("{\"e\":\"status\"")).count() < 2 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -313,7 +314,7 @@ async fn watch_ends_when_its_time_is_over() {
     let exit = watch::run(session, &arguments, &mut out, &End::never()).await.expect("it is written");
     assert_eq!(exit, Exit::Fine);
     let text = String::from_utf8(out).expect("it is text");
-    // Whether its first entry is on the disk yet depends on the machine.
+    // The write status varies, because the first entry may not be synced yet.
     assert!(text.starts_with("= n1 leads term 1, 1 of 1 nodes up, writes "), "{text}");
     guard.ended().await;
 }

@@ -1,4 +1,4 @@
-//! Plain output against a session that the test plays.
+//! Tests plain mode against a mock session.
 
 use raft_tui::node::ClientOutcome;
 use raft_tui::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, NodeId, Term};
@@ -53,7 +53,7 @@ fn view() -> ClusterView {
     }
 }
 
-/// What was written so far.
+/// An output that collects everything written to it.
 #[derive(Clone, Default)]
 struct Paper(Arc<Mutex<Vec<u8>>>);
 
@@ -79,7 +79,7 @@ impl AsyncWrite for Paper {
     }
 }
 
-/// An output that takes nothing, for ever or with an error.
+/// An output that fails with the given error, or blocks forever.
 struct Wall(Option<io::ErrorKind>);
 
 impl AsyncWrite for Wall {
@@ -96,7 +96,7 @@ impl AsyncWrite for Wall {
     }
 }
 
-/// The other ends of everything that a plain session holds.
+/// Runs plain mode, and controls its input, output and session.
 struct Stage {
     asked: mpsc::Receiver<Request>,
     told: mpsc::Sender<Observation>,
@@ -149,7 +149,8 @@ impl Stage {
         self.told.send(Observation::Event(happened)).await.expect("it is heard");
     }
 
-    /// Ends the input, lets the cluster stop, and gives the exit code and all lines but the first.
+    /// Closes the input and confirms the shutdown. Returns the exit code and all lines except the
+    /// first.
     async fn end(mut self) -> (Exit, Vec<String>) {
         drop(self.input.take());
         let quit = self.asked().await;

@@ -22,7 +22,7 @@ fn the_log_is_in_the_data_folder_or_named_after_the_process() {
     assert_eq!(default_file(None), std::env::temp_dir().join(name));
 }
 
-/// The only test that starts the log: there is one in a process.
+/// No other test may start the logger, because it is global to the process.
 #[test]
 fn what_is_logged_is_one_safe_line_each_also_from_before_the_file_was_known() {
     let folder = tempfile::tempdir().expect("a folder");

@@ -10,7 +10,7 @@ use super::survey::{Problem, Survey, Surveyed};
 use super::{EtcdError, POLL_INTERVAL};
 use crate::check::revisions::outliers;
 
-/// A hash scans the whole database.
+/// The timeout is long because `HashKV` scans the whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(PartialEq, Eq)]
@@ -28,7 +28,8 @@ async fn hash(member: &Surveyed, revision: i64) -> Option<(u64, Hash)> {
                 let revision = if revision == 0 { reply.header?.revision } else { revision };
                 return Some((member.id, Hash { range: (revision, reply.compact_revision), value: reply.hash }));
             }
-            // Older releases refuse even the current revision by its number once it is compacted.
+            // Older releases reject a compacted revision even if it is current. Retry with revision
+            // 0.
             Err(error) if error.why.contains("compacted") => {}
             Err(_) => break,
         }
@@ -50,7 +51,8 @@ impl Survey {
     /// Hashes the voters' data at a common revision. Learners refuse the call.
     pub(super) async fn compare_hashes(&mut self) {
         let mut hashes = self.hashes().await;
-        // A compaction may have reached only some members.
+        // Retry once if the hashes differ, because a compaction may not have reached all members
+        // yet.
         if hashes.values().any(|hash| Some(hash) != hashes.values().next()) {
             tokio::time::sleep(POLL_INTERVAL).await;
             hashes = self.hashes().await;
@@ -70,7 +72,8 @@ impl Survey {
         }
     }
 
-    /// Marks the members whose data must not be trusted. Fails if nobody can tell which those are.
+    /// Marks the members whose data cannot be trusted. Fails if the data differs and no majority
+    /// agrees.
     pub(super) fn check_data(mut self) -> Result<Self, EtcdError> {
         let sampled = || self.members.iter().filter_map(|member| Some((member.id, member.revision?)));
         for (one, own) in sampled() {

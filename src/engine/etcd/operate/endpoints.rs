@@ -1,4 +1,4 @@
-//! Finds the cluster that the given endpoints belong to, and an address that reaches each of its members and no other.
+//! Identifies the cluster behind the given endpoints, and finds a direct address for each member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const SAMPLES: usize = 8;
 /// An endpoint that has responded.
 struct Endpoint {
     api: Api,
-    /// The member list of each cluster id and member id that responded there.
+    /// The member lists received at this endpoint, keyed by the sender's cluster ID and member ID.
     lists: BTreeMap<(u64, u64), Vec<Member>>,
 }
 
@@ -27,7 +27,8 @@ pub(super) struct Endpoints {
     responding: Vec<Endpoint>,
 }
 
-/// Each address gets its own login, so that a frozen or foreign member cannot block or replace the token of the others.
+/// Each address gets its own login, so that a frozen or foreign member cannot block or replace the
+/// token of the others.
 fn connect(options: &EngineOptions, address: &str, login_addresses: Vec<String>) -> Api {
     Api::new(&Arc::new(Cluster::new(options.clone()).logging_in_at(login_addresses)), address)
 }
@@ -47,7 +48,7 @@ impl Endpoint {
 }
 
 impl Endpoints {
-    /// Also returns the member list that most of them report.
+    /// Contacts the endpoints, and also returns the member list that most members report.
     pub(super) async fn open(options: &EngineOptions) -> Result<(Self, Vec<Member>), EtcdError> {
         let sample = |address: &String| Endpoint::sample(connect(options, address, Vec::new()));
         let mut results = join_all(options.addresses.iter().map(sample)).await;
@@ -86,7 +87,7 @@ impl Endpoints {
         Ok((Self { cluster_id, responding }, members.clone()))
     }
 
-    /// The ways to reach a member, best first, or why there is none.
+    /// Returns the clients that may reach a member, best first, or the reason that there are none.
     pub(super) fn candidates(&self, member: &Member, all: &[Member]) -> Result<Vec<Api>, String> {
         let through = &self.responding[0].api.member;
         let addresses = |member: &Member| -> Vec<String> {
@@ -98,14 +99,16 @@ impl Endpoints {
                 && all.iter().all(|other| other.id == member.id || !addresses(other).contains(address))
         };
         let advertised: Vec<_> = addresses(member).into_iter().filter(is_own).collect();
-        // Only voters list the members, so every responding endpoint can log in on a learner's behalf.
+        // Only voters list the members, so every responding endpoint can log in on a learner's
+        // behalf.
         let voters: Vec<_> =
             self.responding.iter().filter(|_| member.is_learner).map(|it| it.api.member.address.clone()).collect();
         let api = |address| {
             given(address)
                 .map_or_else(|| connect(&through.cluster.options, address, voters.clone()), |it| it.api.clone())
         };
-        // An address that the member does not advertise comes last: it may be a tunnel, but also a sticky load balancer.
+        // An address that the member does not advertise comes last: it may be a tunnel, but also a
+        // sticky load balancer.
         let unlisted = self.responding.iter().filter(|endpoint| {
             endpoint.lists.keys().eq([&(self.cluster_id, member.id)])
                 && !advertised.contains(&endpoint.api.member.address)

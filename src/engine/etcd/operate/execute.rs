@@ -15,10 +15,10 @@ use crate::util::text::shell_word;
 use crate::util::units::size;
 
 const CALL_WITHIN: Duration = Duration::from_secs(15);
-/// For calls whose time grows with the database.
+/// The timeout for compaction and defragmentation, which are slow on large databases.
 const REWRITE_WITHIN: Duration = Duration::from_mins(15);
 
-/// Values of `AlarmRequest`.
+/// The `action` and `alarm` values of an `AlarmRequest` that clears NOSPACE.
 const DEACTIVATE: i32 = 2;
 const NOSPACE: i32 = 1;
 
@@ -59,7 +59,8 @@ impl Step {
             }
             Self::CheckStoredMembers(_) => {
                 let failed = |source| EtcdError::File { what: format!("checking the snapshot of {name}"), source };
-                // It holds all data. Without a name, it is gone however this process ends.
+                // The snapshot contains all data, so use an unnamed file that cannot outlive the
+                // process.
                 let mut file = tempfile::tempfile_in(durable::temp_dir()).map_err(failed)?;
                 snapshot::download(api, &mut file).await?;
                 let found = upgrade::differences(&file, survey).map_err(failed)?;
@@ -90,8 +91,10 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
     ))
 }
 
-/// `physical` waits only for the member that gets the call. On the others, the repeated call fails, but only after their own
-/// compaction has finished, which is what their defragmentation has to wait for.
+/// Compacts the history and waits until every voter has finished, as defragmentation requires.
+///
+/// `physical` waits only for the member that receives the call, so the call is repeated on each
+/// voter. A repeated call fails, but only after that voter's compaction has finished.
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     for api in survey.voters().filter_map(|member| member.api.as_ref()) {
         match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_WITHIN).await {
@@ -102,7 +105,7 @@ async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     Ok(format!("the history before revision {revision} is deleted"))
 }
 
-/// Other alarms, such as CORRUPT, stay.
+/// Clears the NOSPACE alarms, unless a database is still nearly full. Other alarms are kept.
 async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
     let learners = survey.members.iter().filter(|member| member.is_learner);
     for (member, api) in survey.voters().chain(learners).filter_map(|member| Some((member, member.api.as_ref()?))) {

@@ -1,4 +1,4 @@
-//! Turns an operation into steps, and decides whether a step is safe on the cluster that a survey shows.
+//! Turns an operation into steps, and checks that each step is safe in the current cluster state.
 
 use std::path::PathBuf;
 
@@ -11,13 +11,13 @@ use super::{EtcdError, EtcdOperation};
 use crate::util::text::{shell_path, shell_word};
 use crate::util::units::size;
 
-/// The id of a member that a plan will add. etcd never assigns it.
+/// The placeholder ID of a member that a plan will add. etcd never assigns this ID.
 pub(super) const NEW: u64 = 0;
 
 pub(super) const FULL_LEARNER: &str =
     "etcd cannot defragment a running learner, so promote it, remove it, or stop it and run `etcdutl defrag`";
 
-/// Members are given by their ids.
+/// One step of a plan. The `u64` values are member IDs.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     MoveLeader(u64),
@@ -47,7 +47,7 @@ pub struct EtcdPlan {
     pub before: EtcdMajority,
     pub after: EtcdMajority,
     pub notes: Vec<String>,
-    /// What the user must agree to.
+    /// A risk that the user must accept with `--yes`.
     #[serde(skip)]
     pub risk: Option<&'static str>,
 }
@@ -68,7 +68,8 @@ fn can_be_saved(member: &Surveyed) -> bool {
     member.api.is_some() && !member.is_learner && !member.has_suspect_data()
 }
 
-/// The voters that maintenance covers. Under NOSPACE writes have stopped already, so it goes ahead without absent ones.
+/// Returns the voters to compact and defragment. Under NOSPACE, unreachable voters are skipped,
+/// because writes have already stopped.
 fn maintained(survey: &Survey) -> impl Iterator<Item = &Surveyed> {
     survey.voters().filter(|voter| voter.api.is_some() || !survey.has_alarm("NOSPACE"))
 }
@@ -79,7 +80,8 @@ fn removal(survey: &Survey, name: &str) -> Result<Vec<Step>, EtcdError> {
     Ok(successor.map(Step::MoveLeader).into_iter().chain([Step::Remove(member.id)]).collect())
 }
 
-/// Followers first, then the leader after it has handed over. Learners refuse the call.
+/// Plans to defragment the followers, transfer the leadership, and defragment the former leader.
+/// Learners cannot be defragmented.
 fn defragmentation(survey: &Survey) -> Result<Vec<Step>, EtcdError> {
     let leader = survey.leader()?.id;
     let followers = maintained(survey).filter(|member| member.id != leader);
@@ -98,7 +100,7 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
         EtcdOperation::Promote(name) if !survey.named(name)?.is_learner => Vec::new(),
         EtcdOperation::Promote(name) => vec![Step::Promote(survey.named(name)?.id)],
         EtcdOperation::Remove(name) => removal(survey, name)?,
-        // etcd adds no member while another one is down.
+        // Remove first, because etcd refuses to add a member while another is down.
         EtcdOperation::Replace { old, name, peer_url } => [removal(survey, old)?, add(name, peer_url)].concat(),
         EtcdOperation::Defragment => defragmentation(survey)?,
         EtcdOperation::Reclaim => {
@@ -106,7 +108,8 @@ fn steps(operation: &EtcdOperation, survey: &Survey) -> Result<Vec<Step>, EtcdEr
             [vec![Step::Compact { revision }], defragmentation(survey)?, vec![Step::ClearAlarms]].concat()
         }
         EtcdOperation::SaveSnapshot { file, replaces } => {
-            // Without a majority a backup matters most, so the member with the most data will do.
+            // Prefer a healthy follower, but accept any voter: a backup matters most when the
+            // majority is lost.
             let answering = survey.members.iter().filter(|member| can_be_saved(member));
             let best = answering.max_by_key(|it| {
                 (
@@ -205,7 +208,7 @@ impl Step {
         }
     }
 
-    /// The member that gets the call.
+    /// Returns the member to which this step's request is sent.
     pub(super) fn receiver<'a>(&self, survey: &'a Survey) -> Result<&'a Surveyed, EtcdError> {
         match self {
             Self::Defragment(id) | Self::SaveSnapshot { from: id, .. } | Self::CheckStoredMembers(id) => {
@@ -215,7 +218,7 @@ impl Step {
         }
     }
 
-    /// The cluster after this step, or why the step is refused.
+    /// Returns the expected cluster state after this step. Fails if the step is unsafe.
     pub(super) fn after(&self, survey: &Survey) -> Result<Survey, EtcdError> {
         let mut then = survey.clone();
         if let Self::SaveSnapshot { from, file, replaces } = self {
@@ -232,7 +235,7 @@ impl Step {
         let all_healthy = || survey.voters().try_for_each(Surveyed::require_healthy);
         match self {
             Self::MoveLeader(id) => {
-                // etcd would refuse all writes until it gives up on the target.
+                // A transfer to an unhealthy member would block all writes until etcd aborts it.
                 let target = survey.member(*id)?;
                 target.require_healthy()?;
                 refuse_if(target.is_learner, || format!("{} is a learner: promote it first", target.name))?;
@@ -254,7 +257,7 @@ impl Step {
                 then.members.iter_mut().for_each(|member| member.is_learner &= member.id != *id);
             }
             Self::Remove(id) => {
-                // No intact copy is discarded while another one is damaged.
+                // Never remove a healthy voter while another voter's data may be damaged.
                 if survey.member(*id)?.is_healthy_voter() {
                     survey.voters().filter(|it| it.has_suspect_data()).try_for_each(Surveyed::require_healthy)?;
                 }

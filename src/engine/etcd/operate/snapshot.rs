@@ -15,12 +15,12 @@ use super::super::messages::SnapshotResponse;
 use super::EtcdError;
 use crate::util::units::counted;
 
-/// The longest pause in the stream.
+/// The timeout for each chunk of the snapshot stream.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
 
 struct Checksum {
     hash: Context,
-    /// The bytes that may turn out to be the checksum.
+    /// The last 32 bytes received, which are the checksum if the stream ends here.
     tail: Vec<u8>,
     bytes: u64,
 }
@@ -70,9 +70,11 @@ impl std::fmt::Display for BackupContents {
     }
 }
 
-/// Replays the history in a snapshot. The bucket `key` maps each revision to a `KeyValue`, whose first field is the key.
+/// Finds the latest revision and counts the live keys in a snapshot. The bucket `key` maps each
+/// revision to a `KeyValue`, whose first field is the key.
 pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
-    /// A revision is two big-endian numbers with a separator. That of a deletion has one more byte.
+    /// The length of an encoded revision: two big-endian numbers and a separator. Deletions have
+    /// one extra byte.
     const REVISION_BYTES: usize = 17;
     let number = |revision: &[u8]| revision.first_chunk().copied().map(u64::from_be_bytes);
     let (mut revision, mut keys) = (1, HashSet::new());

@@ -1,4 +1,4 @@
-//! Asks every member for its state. Plans are made from a survey, and each attempt of a step is checked against a new one.
+//! Collects the state of all members into a [`Survey`], on which plans and safety checks are based.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +17,13 @@ use crate::model::narrate::safe;
 /// A learner that lacks more entries than this has not caught up.
 const LEARNER_LAG_MAX: u64 = 1_000;
 
-/// Why a member cannot be counted on.
+/// The reason that a member is unhealthy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Problem {
-    /// It does not respond as a member of this cluster.
+    /// The member is unreachable, or belongs to another cluster.
     #[error("{0}")]
     Absent(String),
-    /// The cause may be that other members are absent.
+    /// A read through the member failed, possibly because other members are down.
     #[error("a read failed: {0}")]
     ReadFailed(String),
     #[error("it has not caught up with a leader")]
@@ -37,16 +37,16 @@ pub(super) enum Problem {
 #[derive(Clone)]
 pub(super) struct Surveyed {
     pub(super) id: u64,
-    /// Its name, or its id until it has started.
+    /// The member's name, or its ID if it has never started.
     pub(super) name: String,
     pub(super) is_learner: bool,
-    /// Its entry in the member list.
+    /// The member's entry in the member list.
     pub(super) listed: Member,
-    /// `None` if it is absent.
+    /// The client for this member, or `None` if the member is unreachable.
     pub(super) api: Option<Api>,
     pub(super) status: StatusResponse,
     pub(super) revision: Option<RevisionSample>,
-    /// The members that it lists, if it is a healthy voter.
+    /// The member list that this member reports. It is read only from healthy voters.
     own_list: Vec<Member>,
     pub(super) problem: Option<Problem>,
 }
@@ -55,11 +55,11 @@ pub(super) struct Surveyed {
 pub(super) struct Survey {
     pub(super) cluster_name: String,
     pub(super) members: Vec<Surveyed>,
-    /// The member that serves linearizable reads and that a majority names as leader, and its term.
+    /// The ID and term of the leader, if a majority follows it and it serves linearizable reads.
     pub(super) leadership: Option<(u64, u64)>,
-    /// Pairs of members whose data differs, by this survey or an earlier one.
+    /// The pairs of members whose data has been found to differ, now or earlier.
     pub(super) differences: BTreeSet<(u64, u64)>,
-    /// The majority whose hashes were equal when the plan was made.
+    /// The members that had the majority's data hash when the plan was made.
     pub(super) verified: BTreeSet<u64>,
 }
 
@@ -111,7 +111,7 @@ impl Surveyed {
     }
 
     fn refusal(&self, problem: &Problem) -> EtcdError {
-        // `why` compares no hashes, so it may not see the difference.
+        // `raft-tui why` compares no hashes, so diverged data needs its own advice.
         let advice = match problem {
             Problem::Diverged => "stop it, copy its data directory, and use `ctl member replace` (docs/guide/etcd.md)",
             _ => "`raft-tui why` shows what to do",
@@ -124,7 +124,8 @@ impl Surveyed {
     }
 }
 
-/// On a voter, success shows that it reaches the leader both ways, and has applied all that was committed.
+/// Reads a key as a health check. Success on a voter proves that it can exchange messages with the
+/// leader and has applied all committed entries.
 async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
     let range = KeyRange { key: "health".into(), count_only: true, serializable: is_learner, ..KeyRange::default() };
     match api.call::<()>("KV/Range", &range, READ_TIMEOUT).await {
@@ -134,7 +135,7 @@ async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
 }
 
 impl Survey {
-    /// Starts from the `listed` members, and switches to the leader's list if that differs.
+    /// Queries the `listed` members, and starts over with the leader's member list if that differs.
     pub(super) async fn take(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
         let survey = Self::of(endpoints, listed, earlier).await;
         match survey.leader().map(|leader| &leader.own_list) {
@@ -164,7 +165,8 @@ impl Survey {
 
     fn find_leader(&mut self) {
         let (voters, needed) = (self.voters().map(|it| it.id).collect::<Vec<_>>(), self.majority().needed);
-        // A member that was started with --force-new-cluster keeps both of its ids.
+        // A member started with --force-new-cluster keeps its cluster ID and member ID, so only its
+        // member list reveals it.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
             if member.own_list.iter().filter(|it| voters.contains(&it.id)).count() < needed {
                 *member = Surveyed::absent(&member.listed, "it serves another cluster with the same id".into());
@@ -184,7 +186,8 @@ impl Survey {
         self.leadership = leader.map(|status| (status.leader, status.header.unwrap_or_default().raft_term));
     }
 
-    /// Reads through the healthy members once more. Their first replies are seconds old if the survey waited for another member.
+    /// Repeats the health check on the healthy members. The first results may be seconds old if
+    /// another member timed out.
     pub(super) async fn confirm(&self) -> Result<(), EtcdError> {
         let healthy =
             self.members.iter().filter(|it| it.problem.is_none()).filter_map(|it| Some((it, it.api.as_ref()?)));
@@ -201,14 +204,14 @@ impl Survey {
         self.members.iter().flat_map(|member| &member.status.errors).any(|error| error.contains(name))
     }
 
-    /// The members with a problem. A failed read is left out if absent voters explain it.
+    /// Returns the unhealthy members. Failed reads are omitted if they result from a lost majority.
     pub(super) fn unhealthy(&self) -> impl Iterator<Item = (&Surveyed, &Problem)> {
         let is_explained = self.leadership.is_none() && self.voters().any(|voter| voter.api.is_none());
         let all = self.members.iter().filter_map(|member| Some((member, member.problem.as_ref()?)));
         all.filter(move |(_, problem)| !(is_explained && matches!(problem, Problem::ReadFailed(_))))
     }
 
-    /// Each problem, with the members that have it.
+    /// Returns one message per problem, with the names of the affected members.
     pub(super) fn problems(&self) -> Vec<String> {
         let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (member, problem) in self.unhealthy() {
@@ -259,7 +262,7 @@ impl Survey {
         self.leadership.is_some_and(|(id, _)| id == member.id)
     }
 
-    /// The ids of the members in order, and whether each is a learner.
+    /// Maps each member ID to whether the member is a learner.
     pub(super) fn roles(&self) -> BTreeMap<u64, bool> {
         self.members.iter().map(|member| (member.id, member.is_learner)).collect()
     }

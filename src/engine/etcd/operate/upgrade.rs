@@ -1,7 +1,7 @@
 //! Finds members that etcd 3.6 would start with the wrong roles.
 //!
-//! Up to 3.5 a member loads the membership from its v2 store, and from 3.6 on from the bucket `members` of its database. Some
-//! releases of 3.5 did not update that bucket.
+//! Up to 3.5 a member loads the membership from its v2 store, and from 3.6 on from the bucket
+//! `members` of its database. Some releases of 3.5 did not update that bucket.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,7 +13,8 @@ use super::super::bolt;
 use super::survey::Survey;
 use crate::model::narrate::safe;
 
-/// The patch release from which etcd supports an upgrade to the next minor version.
+/// Each entry has a minor version, the lowest patch that can be upgraded, and the next minor
+/// version.
 const LEAST_PATCH: [(&str, u32, &str); 2] = [("3.5", 32, "3.6"), ("3.6", 11, "3.7")];
 
 #[derive(Deserialize)]
@@ -35,7 +36,7 @@ pub(super) fn notes(survey: &Survey) -> Vec<String> {
     versions.into_iter().chain(["data in the v2 store cannot be checked from outside".into()]).collect()
 }
 
-/// How the members in a snapshot differ from the real ones.
+/// Describes how the members stored in a snapshot differ from the current members.
 pub(super) fn differences(snapshot: &File, survey: &Survey) -> io::Result<Vec<String>> {
     let parse = |json: &Vec<u8>| serde_json::from_slice(json).map(|it: StoredMember| (it.id, it.is_learner));
     let mut stored: BTreeMap<_, _> = bolt::values(snapshot, "members")?.iter().map(parse).collect::<Result<_, _>>()?;

@@ -1,6 +1,7 @@
-//! Turns the readings of one member into a report, for any engine. Pure: callers pass the time, in microseconds.
+//! Combines the readings of one member into a report. The code is pure: callers pass in the time.
 //!
-//! Ages are lower bounds, because they start when a state was first seen. A source whose last call failed contributes nothing.
+//! Durations are lower bounds, because they start when a state was first observed. A source whose
+//! last call failed contributes no values.
 
 mod report;
 
@@ -16,45 +17,46 @@ use crate::model::{Cause, ConnectFailure};
 use crate::raft::{Epoch, NodeId, Role};
 use crate::util::text::{clip, safe};
 
-/// The rate of commits covers this time.
+/// The window for the commit rate.
 const RATE_WINDOW_US: u64 = 2_000_000;
 
-/// The growth of the database covers this time at most, in samples that are this far apart.
+/// The window and the sample interval for measuring database growth.
 const GROWTH_WINDOW_US: u64 = 3_600_000_000;
 const GROWTH_EVERY_US: u64 = 10_000_000;
 
-/// A source with a better position is passed over when its reading is this much older than another's.
+/// A preferred source is skipped if its reading is this much older than the newest reading.
 const OUTDATED_US: u64 = 1_200_000;
 
-/// How many revisions are kept. Under writes, few samples of two members are close enough to compare.
+/// The number of revision samples to keep. Under write load, only a few samples of two members are
+/// comparable.
 const REVISIONS_MAX: usize = 64;
 
 /// A member that is behind and has not advanced for this long is stuck.
 pub(in crate::engine) const STUCK_AFTER_US: u64 = 4_000_000;
 
-/// Longest text from a server, in cells.
+/// The maximum display width of text from a server.
 const TEXT_CELLS: usize = 300;
 
-/// What a call is for, which decides when it is made and what its failure means.
+/// The purpose of a source, which determines its schedule and the meaning of its failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SourceRole {
-    /// Gives the role and the indices. A member on which all of these fail is unreachable.
+    /// Reports the role and the log indices. A member is unreachable if all such sources fail.
     Position,
     /// Lists the members.
     Members,
-    /// Gives counters. It is called more often while something is wrong.
+    /// Reports counters, and is polled more often while the cluster has a problem.
     Counters,
     /// Makes a linearizable read, which may wait for a long time.
     Probe,
-    /// Gives further problems and warnings.
+    /// Reports additional problems and warnings.
     Details,
 }
 
-/// One of the calls by which members are polled. Where several give the same value, the first one counts.
+/// Describes one polled call. If several sources report the same value, the first source wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceSpec {
     pub name: &'static str,
-    /// What cannot be seen without it.
+    /// The information that is unavailable if this source fails, for display.
     pub provides: &'static str,
     pub role: SourceRole,
 }
@@ -66,9 +68,9 @@ struct Slot {
     /// When the call that gave `last` began and ended.
     began_us: u64,
     ended_us: u64,
-    /// When the call that is under way began.
+    /// When the pending call began.
     pending_us: Option<u64>,
-    /// When the first of the calls that failed in a row began.
+    /// When the current series of failed calls began.
     failing_us: Option<u64>,
 }
 
@@ -82,12 +84,12 @@ impl Slot {
     }
 }
 
-/// Whether a member answers.
+/// The state of the connection to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contact {
     /// The first calls are under way.
     Connecting,
-    /// Its position is from a call that began and ended at these times.
+    /// The member responds. The times are those of the call that returned its Raft state.
     Live {
         began_us: u64,
         ended_us: u64,
@@ -100,7 +102,7 @@ pub enum Contact {
 pub struct TrackSpec {
     /// The name of the engine.
     pub engine: String,
-    /// The interval of the position sources.
+    /// The polling interval of the [`SourceRole::Position`] sources.
     pub every_us: u64,
     /// The election timeout that the user gave.
     pub election_timeout_us: Option<u64>,
@@ -143,7 +145,7 @@ pub(in crate::engine) fn is_older(version: &str, than: &str) -> bool {
     !numbers(version).is_empty() && numbers(version) < numbers(than)
 }
 
-/// What has been derived from the readings of one process.
+/// The state derived from earlier readings of one process.
 #[derive(Debug, Default)]
 struct History {
     member: Option<String>,
@@ -151,18 +153,18 @@ struct History {
     first_us: Option<u64>,
     role_since_us: u64,
     leaderless_since_us: Option<u64>,
-    /// An index that waits to be committed, and since when.
+    /// An uncommitted index, and when it was first seen.
     backlog: Option<(u64, u64)>,
-    /// An applied index that stays behind the commit index, and since when.
+    /// An applied index that lags the commit index, and when it was first seen.
     stuck: Option<(u64, u64)>,
-    /// A commit index that stays behind the leader's, and since when.
+    /// A commit index that lags the leader's, and when it was first seen.
     behind: Option<(u64, u64)>,
     group: Option<String>,
     commits: VecDeque<(u64, u64)>,
     sizes: VecDeque<(u64, u64)>,
     revisions: VecDeque<RevisionSample>,
     counters: Option<Counters>,
-    /// The last member list, and the commit index at that time. It outlasts a failure of its source.
+    /// The last member list and the commit index at that time. Both are kept if the source fails.
     members: Option<(Vec<ListedMember>, u64)>,
     cluster: Option<(u128, String)>,
     /// When `members` and `cluster` were last read.
@@ -170,14 +172,14 @@ struct History {
     cluster_read_us: u64,
 }
 
-/// All that is known about the member at one address.
+/// Tracks the readings of the member at one address.
 #[derive(Debug)]
 pub struct Track {
     spec: TrackSpec,
     slots: Vec<Slot>,
     history: History,
     epoch: Epoch,
-    /// When the position source last opened a connection, which may have reached a new process.
+    /// When the source of the Raft state last reconnected, possibly to a restarted process.
     connected_us: u64,
     changes: Vec<(u64, String)>,
 }
@@ -190,7 +192,7 @@ impl Track {
         Self { spec, slots, history: History::default(), epoch: Epoch(1), connected_us: 0, changes: Vec::new() }
     }
 
-    /// The first value that any source has.
+    /// Returns a value from the first source that reports it.
     fn first<'a, T>(&'a self, of: impl Fn(&'a SourceReading) -> Option<T>) -> Option<T> {
         self.slots.iter().filter_map(Slot::reading).find_map(of)
     }
@@ -207,12 +209,12 @@ impl Track {
         us.max(self.spec.every_us / 2)
     }
 
-    /// A call to a source begins.
+    /// Records the start of a call.
     pub fn begin(&mut self, source: usize, now_us: u64) {
         self.slots[source].pending_us = Some(now_us);
     }
 
-    /// The call has ended.
+    /// Records the result of a call.
     pub fn end(
         &mut self,
         source: usize,
@@ -241,13 +243,14 @@ impl Track {
             None => {}
         }
         if let Contact::Lost(_) = self.contact() {
-            // Nothing is known about the time in between, so ages start again.
+            // Reset all durations, because the member's state is unknown while it is unreachable.
             let History { member, members, cluster, sizes, group, .. } = std::mem::take(&mut self.history);
             self.history = History { member, group, sizes, members, cluster, ..History::default() };
         }
     }
 
-    /// Behind a load balancer, or after a replacement, another member may answer at the same address.
+    /// Records the member's ID, and resets the history if a different member now responds at this
+    /// address.
     fn identify(&mut self, member: String) {
         if self.history.member.as_ref().is_some_and(|known| *known != member) {
             self.history = History::default();
@@ -301,16 +304,18 @@ impl Track {
         self.history.stuck = behind.map(|applied| (applied, since_us(applied)));
     }
 
-    /// After a snapshot was installed, only the counter may include it.
+    /// Returns the higher of the applied indices in the status and the counters. Only the counters
+    /// may reflect an installed snapshot.
     fn applied(&self) -> Option<u64> {
         let counted = self.history.counters.as_ref().and_then(|counters| counters.last.applied);
         self.first(|reading| reading.applied).max(counted)
     }
 
-    /// A hash of the cluster, the group and its members. The members count because some engines report no id for the other two.
+    /// Returns a hash that identifies the member's Raft group. It covers the member list, because
+    /// some engines report no cluster or group ID.
     ///
-    /// A restarted member may be in another cluster. Until its cluster and members have been read
-    /// again, it is in a group of its own.
+    /// A restarted member may have joined another cluster. Its hash is therefore unique until its
+    /// cluster ID and member list have been read again.
     fn group(&self) -> u64 {
         let History { member, cluster, group, members, cluster_read_us, members_read_us, .. } = &self.history;
         let is_outdated = (cluster.is_some() && *cluster_read_us < self.connected_us)
@@ -341,7 +346,8 @@ impl Track {
         self.slots.iter().filter_map(Slot::reading).filter(applies).flat_map(|reading| &reading.problems)
     }
 
-    /// Replaces a timeout by its cause, if a call that ended after the timeouts began shows one.
+    /// Replaces a timeout error with a more specific cause, if another source has since reported
+    /// one.
     fn explain(&self, error: &SourceError) -> SourceError {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let recent = self.slots.iter().filter(|slot| Some(slot.ended_us) >= failing_us).filter_map(Slot::reading);
@@ -352,8 +358,8 @@ impl Track {
         }
     }
 
-    /// The source whose position counts: the first that is not outdated. One that is called rarely counts only if it has
-    /// answered since the others began to fail.
+    /// Returns the first source with an up-to-date Raft state. If the regular sources are failing,
+    /// another source qualifies only if it has responded since then.
     fn position_source(&self) -> Option<usize> {
         let failing_us = self.with_role(SourceRole::Position).filter_map(|slot| slot.failing_us).max();
         let has_position = |slot: &&Slot| {
@@ -377,7 +383,8 @@ impl Track {
         }
         let history = &mut self.history;
         let before = history.position.take();
-        // An HTTP proxy keeps the connection open across a restart. Only counters could rule one out.
+        // An HTTP proxy keeps the connection open across a restart. Without counters, treat a lower
+        // commit index as a restart.
         let may_have_restarted =
             history.counters.is_none() && before.as_ref().is_some_and(|(_, before)| now.commit < before.commit);
         if is_new_connection || may_have_restarted || before.as_ref().is_none_or(|(former, _)| *former != source) {
@@ -394,7 +401,7 @@ impl Track {
         };
         if before.as_ref().is_some_and(has_changed) {
             if now.leader.is_some() {
-                // A new leader commits an empty entry, which is no write.
+                // Exclude the empty entry of a new leader from the write rate.
                 history.commits.iter_mut().for_each(|(_, commit)| *commit = commit.saturating_add(1));
             }
             let term = now.term.map_or_else(String::new, |term| format!(" in term {term}"));
@@ -436,7 +443,8 @@ impl Track {
             return Contact::Lost(error.clone());
         }
         let positions = || self.with_role(SourceRole::Position);
-        // Names come from the member list, and a better source may be about to answer.
+        // Wait for the first result of these sources, so that the first report has names and the
+        // best available state.
         let is_early = positions().chain(self.with_role(SourceRole::Members)).any(|slot| slot.last.is_none());
         match self.position_source().map(|source| &self.slots[source]) {
             Some(slot) if !is_early && self.history.position.is_some() => {
@@ -445,7 +453,8 @@ impl Track {
             None if positions().all(|slot| slot.error().is_some()) => {
                 let errors = || positions().filter_map(Slot::error);
                 let error = errors().find(|error| error.failure == ConnectFailure::Tls).or_else(|| errors().last());
-                // The first call for details may yet explain a timeout.
+                // Delay reporting a timeout until the `Details` sources have had a chance to
+                // explain it.
                 let awaits_details = self.with_role(SourceRole::Details).any(|slot| slot.last.is_none());
                 let error = error.filter(|error| !(awaits_details && error.failure == ConnectFailure::NoAnswer));
                 error.map_or(Contact::Connecting, |error| Contact::Lost(self.explain(error)))
@@ -459,7 +468,8 @@ impl Track {
         std::mem::take(&mut self.changes)
     }
 
-    /// Whether something may be wrong, and the member's role and leader. Counters are read more often when this changes.
+    /// Returns whether the member may have a problem, and its role and leader. A change in the
+    /// result speeds up polling.
     #[must_use]
     pub fn condition(&self, now_us: u64) -> (bool, Option<(Role, Option<String>)>) {
         let history = &self.history;
@@ -486,12 +496,12 @@ impl Track {
     }
 }
 
-/// A server's text, safe to show.
+/// Sanitizes and truncates text from a server.
 fn text(untrusted: &str) -> String {
     clip(&safe(untrusted), TEXT_CELLS)
 }
 
-/// The name by which the user knows and confirms a cluster.
+/// Returns the cluster name that is displayed and that `--confirm` expects.
 pub(in crate::engine) fn cluster_name(engine: &str, id: u128) -> String {
     format!("{engine}-{}", format!("{id:08x}").split_at(8).0)
 }

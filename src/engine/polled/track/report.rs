@@ -14,7 +14,7 @@ use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
 use crate::session::member::{MemberIdentity, MemberState, PolledState};
 
 impl Track {
-    /// Who the member is and what it reports at `now_us`; `None` unless it answers.
+    /// Returns the member's identity and state, or `None` if the member is not responding.
     pub fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
         let Contact::Live { ended_us, .. } = self.contact() else { return None };
         let (own, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
@@ -97,7 +97,8 @@ impl Track {
         self.slots.iter().filter_map(Slot::reading).any(|reading| reading.is_sealed)
     }
 
-    /// What passes between this member and a peer. An age that the engine reports replaces the one derived from counters.
+    /// Returns the traffic between this member and a peer. Contact times that the engine reports
+    /// take precedence over those derived from counters.
     fn traffic(&self, position: &RaftPosition, native_id: &str, peer: NodeId, now_us: u64) -> Option<LinkTraffic> {
         let counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
         if position.leader_silent_us.is_none() {
@@ -130,7 +131,8 @@ impl Track {
         }
     }
 
-    /// The members with their addresses. Without a list, these are the ones that the position names.
+    /// Returns the listed members with their addresses, plus any other members that the Raft state
+    /// mentions.
     fn known_members<'a>(
         &'a self,
         own: &'a String,
@@ -165,7 +167,8 @@ impl Track {
         traffic: &[LinkTraffic],
         directory: &mut Directory,
     ) -> Option<Vec<FollowerProgress>> {
-        // Before it led, it had no reason to hear the other followers.
+        // Count silence only since this member became leader, because followers do not exchange
+        // messages.
         let led_us =
             self.history.counters.as_ref().map_or(0, |it| it.last_us.saturating_sub(self.history.role_since_us));
         let mut followers = Vec::new();
@@ -197,7 +200,8 @@ impl Track {
             })
             .collect();
         let raised = self.first(|reading| reading.alarms.as_ref()).into_iter().flatten();
-        // Every member repeats all alarms. Attributing each to its cause lets the hub merge the copies.
+        // Every member reports all alarms. Attribute each alarm to the affected member, so that
+        // duplicates can be merged.
         let alarm = |it: &crate::engine::polled::reading::ClusterAlarm| {
             let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own);
             Alarm::of_kind(node, it.kind.clone(), text(&it.text))
@@ -219,7 +223,7 @@ impl Track {
             .collect()
     }
 
-    /// `read_us` is when the position was read.
+    /// Computes the member's health metrics. `read_us` is the time at which `position` was read.
     fn vitals(&self, position: &RaftPosition, read_us: u64, now_us: u64) -> Vitals {
         let history = &self.history;
         let counters = history.counters.as_ref();
@@ -264,7 +268,8 @@ impl Track {
         Some(DatabaseSize { bytes, in_use_bytes, quota_bytes: self.first(|reading| reading.quota_bytes), growth })
     }
 
-    /// A read that fails or waits counts only after two election timeouts, since an election may explain a shorter time.
+    /// Returns the result of the test read. A failed or pending read is reported only after two
+    /// election timeouts, to allow for an election.
     fn read_probe(&self, now_us: u64) -> Option<ReadProbe> {
         let slot = self.with_role(SourceRole::Probe).next().filter(|slot| slot.error().is_none())?;
         let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
@@ -279,7 +284,7 @@ impl Track {
 
     fn polling(&self, now_us: u64) -> Polling {
         let history = &self.history;
-        // Long enough for the margin that `insight` allows a candidate.
+        // The samples must span the time that `insight` allows for an election.
         let needed_us = self.election_timeout_us() * 23 / 10;
         let has_failed = self.with_role(SourceRole::Counters).all(|slot| slot.error().is_some());
         let counters = history.counters.as_ref();

@@ -1,4 +1,5 @@
-//! Replies of etcd 3.6.6, which no package provides. Its gRPC replies were recorded as JSON, and are encoded again here.
+//! Replies of etcd 3.6.6, which no package provides. Its gRPC replies were recorded as JSON, and
+//! are encoded again here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +61,7 @@ fn grpc(status: u32, text: &str, message: &[u8]) -> Reply {
 struct Members {
     recorded: Value,
     started: Instant,
-    /// Set if the cluster requires a login: whether one has succeeded. The first member refuses it, as a learner does.
+    /// `Some` if the cluster requires a login. The cell is set once a login succeeds.
     login: Option<std::sync::OnceLock<()>>,
 }
 
@@ -70,7 +71,7 @@ impl Members {
             "{}/tests/fixtures/etcd/3.6.6-{situation}.json",
             env!("CARGO_MANIFEST_DIR")
         ));
-        // Names are global in a process, and other tests need `n1` to mean the node with that number.
+        // Rename the members, because names are global to the process and other tests use `n1`.
         let renamed = file
             .expect("the fixture should exist")
             .replace(r#""name":"n"#, r#""name":"m"#)
@@ -79,7 +80,8 @@ impl Members {
         Self { recorded, started: Instant::now(), login: None }
     }
 
-    /// There is one page of metrics, so the byte counters of connected peers are made to rise.
+    /// Returns the recorded metrics page, with byte counters that rise over time for connected
+    /// peers.
     fn metrics(&self, lines: &[Value]) -> String {
         let lines = || lines.iter().filter_map(Value::as_str);
         let line = |line: &str| {

@@ -1,4 +1,5 @@
-//! Runs rows on real servers. Each row runs in a child process with namespaces of its own, whose end stops all its servers.
+//! Runs the deployment table on real servers. Each row runs in a child process with separate
+//! namespaces, so its servers stop when it exits.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -96,7 +97,7 @@ fn run_row(row: &Row) {
     must("start_console");
     must(&situation.fault);
 
-    // A fault may take a moment to show. Earlier answers are printed, and must not name a forbidden cause.
+    // Retry until the fault is diagnosed. Even the early diagnoses must not name a forbidden cause.
     let diagnosis = retry(|| {
         let (diagnosis, replayed) = thread::scope(|scope| {
             let live = scope.spawn(diagnose);
@@ -132,7 +133,8 @@ fn run_row(row: &Row) {
     assert_eq!(row.check_log(&log, &diagnosis), Ok(()));
 }
 
-/// The command that runs the current test again for one row; `None` after skipping the test.
+/// Returns the command that reruns the current test for one row, or `None` if the server is not
+/// installed.
 fn child(row: &Row) -> Option<Command> {
     let engine = row.engine.name();
     let release = env::var("SERVER").unwrap_or_else(|_| engine.replace("etcd", "etcd-3.5"));

@@ -1,4 +1,5 @@
-//! The table of deployments and incidents in `tests/deployments`. See `docs/internals/deployment-table.md`.
+//! The table of deployments and incidents in `tests/deployments`. See
+//! `docs/internals/deployment-table.md`.
 
 mod etcd_3_6;
 #[cfg(target_os = "linux")]

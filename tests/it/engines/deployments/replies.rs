@@ -1,4 +1,5 @@
-//! Records the calls of a diagnosis, and serves them again in virtual time. Everything above the sockets and TLS runs both times.
+//! Records the calls made during a diagnosis, and replays them in virtual time. Only the sockets
+//! and TLS are replaced.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use super::table::{Diagnosis, Row};
 
-/// The recording continues for this long after the diagnosis, because a replay may take a little longer.
+/// The recording continues for this long after the diagnosis, because a replay may take a little
+/// longer.
 const MARGIN: Duration = Duration::from_millis(1_500);
 
 /// Everything that the replay of one row needs.
@@ -61,7 +63,7 @@ pub struct Call {
 pub struct StoredReply {
     pub status: u16,
     pub headers: BTreeMap<String, String>,
-    /// In Base64 for gRPC.
+    /// The response body, encoded as Base64 for gRPC.
     pub body: String,
     pub is_new_connection: bool,
     pub certificate: Option<CertificateStatus>,
@@ -112,7 +114,7 @@ impl StoredReply {
     }
 }
 
-/// Records calls, or replays them if it starts with any.
+/// An interceptor that replays the given calls, or records new calls if none are given.
 pub struct Tape {
     started: Instant,
     is_replay: bool,
@@ -166,7 +168,7 @@ impl Interceptor for Tape {
 
 /// Runs `check` and `why` on one session in this process.
 pub async fn diagnose(engine: EngineKind, options: EngineOptions, members: u64) -> Diagnosis {
-    // Names are global in a process, so two sessions with the same members would rename each other's.
+    // Run one session at a time, because member names are global to the process.
     static ONE_SESSION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let _turn = ONE_SESSION.lock().await;
     let wants_groups = options.group.is_none();

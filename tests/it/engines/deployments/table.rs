@@ -87,7 +87,7 @@ impl Row {
         rows().into_iter().find(|row| row.name == name).expect("the table should have that row")
     }
 
-    /// Fails if the diagnosis says something that is wrong at any time during this row.
+    /// Fails if the diagnosis contains text that this row forbids.
     pub fn check_forbidden(&self, diagnosis: &Diagnosis) -> Result<(), String> {
         let text = diagnosis.to_string();
         let is_about_data = self.situation.cause.contains("differs");
@@ -118,7 +118,7 @@ impl Row {
         }
     }
 
-    /// Fails if `watch` has ever named a cause that is not this row's, even for a moment.
+    /// Fails if `watch` has printed a cause that does not apply to this row.
     pub fn check_log(&self, log: &str, diagnosis: &Diagnosis) -> Result<(), String> {
         let true_causes = format!("{diagnosis} {}", self.situation.also.join(" "));
         let wrong: Vec<_> =
