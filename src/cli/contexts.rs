@@ -22,6 +22,7 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 use crate::drill::hooks::{Hook, HookKind, HookMembers};
+use crate::engine::ENGINES;
 use crate::model::Access;
 use crate::util::input;
 use crate::util::settings::{describe_toml_error, resolve_path};
@@ -131,9 +132,9 @@ pub enum TargetError {
     Endpoint(String),
     /// The scheme of an endpoint does not belong to any engine.
     #[error(
-        "unknown scheme `{}://`: use etcd://HOST:PORT or etcd+tls://HOST:PORT (likewise nats, vault, nomad and consul), \
-         or HOST:PORT for raft-tui nodes",
-        sanitize_str(.0.split("://").next().unwrap_or_default())
+        "unknown scheme `{}://`: use {}, or HOST:PORT for raft-tui nodes",
+        sanitize_str(.0.split("://").next().unwrap_or_default()),
+        scheme_hint()
     )]
     Scheme(String),
     /// An endpoint of another engine is invalid. The message omits the endpoint, which may contain
@@ -172,6 +173,10 @@ pub enum TargetError {
     NoPlace,
 }
 
+const HOOK_RUN_EXAMPLE: &str =
+    "run = [\"ssh\", \"{host}\", \"raft-fault\", \"{seconds}\", \"systemd-crash\", \"etcd\"]";
+const HOOK_UNDO_EXAMPLE: &str = "undo = [\"ssh\", \"{host}\", \"raft-fault\", \"undo\", \"systemd-crash\", \"etcd\"]";
+
 /// Returns a valid example line for a setting, for use in error messages.
 #[expect(clippy::unnecessary_wraps, reason = "the other file has settings without an example")]
 fn example(name: &str) -> Option<String> {
@@ -186,12 +191,19 @@ fn example(name: &str) -> Option<String> {
         "access" => "access = \"operator\"",
         "name" => "name = \"ann\"",
         "key_prefix" => "key_prefix = \"/raft-tui/\"",
-        "run" => "run = [\"ssh\", \"{host}\", \"raft-fault\", \"{seconds}\", \"systemd-crash\", \"etcd\"]",
-        "undo" => "undo = [\"ssh\", \"{host}\", \"raft-fault\", \"undo\", \"systemd-crash\", \"etcd\"]",
+        "run" => HOOK_RUN_EXAMPLE,
+        "undo" => HOOK_UNDO_EXAMPLE,
         "contexts" => "[contexts.prod]",
         _ => "endpoints = [\"10.0.0.1:7101\"]",
     };
     Some(line.to_owned())
+}
+
+/// Shows the endpoint syntax of the first engine, and lists the other engines.
+fn scheme_hint() -> String {
+    let schemes: Vec<_> = ENGINES.iter().map(|engine| engine.scheme).collect();
+    let [first, others @ .., last] = &schemes[..] else { return schemes.concat() };
+    format!("{first}://HOST:PORT or {first}+tls://HOST:PORT (likewise {} and {last})", others.join(", "))
 }
 
 fn known(names: &[String]) -> String {
@@ -266,13 +278,4 @@ impl From<AccessArg> for Access {
             AccessArg::Chaos => Self::Chaos,
         }
     }
-}
-
-/// Where a Kubernetes distribution keeps the certificates of its etcd.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum EtcdPreset {
-    /// /etc/kubernetes/pki/etcd
-    Kubeadm,
-    /// /var/lib/rancher/k3s/server/tls/etcd
-    K3s,
 }

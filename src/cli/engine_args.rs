@@ -2,15 +2,19 @@
 //! engines' own clients.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use clap::Args;
+use anyhow::Context as _;
+use clap::builder::PossibleValue;
+use clap::{Args, ValueEnum};
 
-use super::contexts::{ClusterContext, EtcdPreset, TargetError};
-use crate::engine::etcd::stored_members;
-use crate::engine::kind::{Credentials, EngineKind, EngineOptions, Scheme};
+use super::contexts::{ClusterContext, TargetError};
+use crate::engine::local::{self, LocalSpec};
 use crate::engine::polled::tls::ClientTls;
+use crate::engine::{Credentials, ENGINES, EngineDescriptor, EngineOptions, LocalLauncher, Preset, Scheme};
 use crate::model::values;
+use crate::session::{Guard, Session};
 use crate::transport::address::{self, Purpose};
 use crate::util::secrets::{self, SecretFileError};
 use crate::util::units::exact_duration;
@@ -20,11 +24,11 @@ const SYSTEM_CAS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
 /// The connection flags that apply only to other engines.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct EngineArgs {
     /// etcd: use the address and the certificates of a Kubernetes control plane node
     #[arg(long, value_enum, value_name = "NAME")]
-    pub preset: Option<EtcdPreset>,
+    pub preset: Option<&'static Preset>,
 
     /// Client certificate for another engine [env: as for its own client]
     #[arg(long, value_name = "FILE")]
@@ -78,48 +82,21 @@ fn election_timeout(text: &str) -> Result<Duration, String> {
     }
 }
 
-impl EtcdPreset {
-    /// Both listen for clients on the loopback address.
-    pub(super) const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
-
-    /// Both serve metrics there, on the loopback address, even while the member waits for a
-    /// majority.
-    const METRICS_PORT: u16 = 2381;
-
-    /// The preset that produced these settings, which may have been stored in a context since.
-    fn of(cluster: &ClusterContext) -> Option<Self> {
-        let has_ca = |preset: &Self| cluster.tls_ca.as_ref() == preset.settings().0.first();
-        [Self::Kubeadm, Self::K3s].into_iter().find(has_ca).filter(|_| cluster.endpoints == [Self::ENDPOINT])
+impl ValueEnum for &'static Preset {
+    fn value_variants<'a>() -> &'a [Self] {
+        static PRESETS: LazyLock<Vec<&Preset>> = LazyLock::new(|| Preset::all().collect());
+        &PRESETS
     }
 
-    /// The local member's database, and the file with its settings.
-    fn files(self) -> [&'static Path; 2] {
-        match self {
-            Self::Kubeadm => ["/var/lib/etcd/member/snap/db", "/etc/kubernetes/manifests/etcd.yaml"],
-            Self::K3s => {
-                ["/var/lib/rancher/k3s/server/db/etcd/member/snap/db", "/var/lib/rancher/k3s/server/db/etcd/config"]
-            }
-        }
-        .map(Path::new)
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.name).help(self.tls_dir))
     }
+}
 
-    /// k3s embeds etcd, so no command line shows its timeout.
-    fn election_timeout(self) -> Option<Duration> {
-        (self == Self::K3s).then_some(Duration::from_secs(5))
-    }
-
-    /// The CA, the certificate, its key, and the HTTP port if that is not the client port.
-    fn settings(self) -> ([PathBuf; 3], Option<u16>) {
-        let (directory, files, http_port) = match self {
-            Self::Kubeadm => {
-                ("/etc/kubernetes/pki/etcd", ["ca.crt", "healthcheck-client.crt", "healthcheck-client.key"], None)
-            }
-            Self::K3s => {
-                ("/var/lib/rancher/k3s/server/tls/etcd", ["server-ca.crt", "client.crt", "client.key"], Some(2382))
-            }
-        };
-        (files.map(|file| Path::new(directory).join(file)), http_port)
-    }
+/// Recognizes a preset by its endpoint and CA, because a context does not store the preset's name.
+fn detect_preset(cluster: &ClusterContext) -> Option<&'static Preset> {
+    Preset::all()
+        .find(|preset| cluster.endpoints == [preset.endpoint] && cluster.tls_ca.as_ref() == preset.tls_paths().first())
 }
 
 impl EngineArgs {
@@ -128,8 +105,9 @@ impl EngineArgs {
         fn set<T: Clone>(setting: &mut Option<T>, value: Option<&T>) {
             *setting = value.cloned().or_else(|| setting.take());
         }
-        if let Some(([ca, cert, key], http_port)) = self.preset.map(EtcdPreset::settings) {
-            (to.tls_ca, to.tls_cert, to.tls_key, to.http_port) = (Some(ca), Some(cert), Some(key), http_port);
+        if let Some(preset) = self.preset {
+            [to.tls_ca, to.tls_cert, to.tls_key] = preset.tls_paths().map(Some);
+            to.http_port = preset.http_port;
         }
         set(&mut to.tls_ca, tls_ca);
         set(&mut to.tls_cert, self.tls_cert.as_ref());
@@ -167,16 +145,14 @@ pub(super) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Option<Strin
 }
 
 /// Refuses a setting that the engine would ignore.
-pub(super) fn check_flags(cluster: &ClusterContext, engine: Option<EngineKind>) -> Result<(), TargetError> {
+pub(super) fn check_flags(
+    cluster: &ClusterContext,
+    engine: Option<&'static EngineDescriptor>,
+) -> Result<(), TargetError> {
     for (flag, _) in flags(cluster) {
-        let engines: &[EngineKind] = match flag {
-            "--metrics-port" | "--http-port" | "--key-prefix" => &[EngineKind::Etcd],
-            "--user" | "--password-file" => &[EngineKind::Etcd, EngineKind::Nats],
-            "--group" => &[EngineKind::Nats],
-            _ => &EngineKind::ALL,
-        };
-        if engine.is_none_or(|engine| !engines.contains(&engine)) {
-            let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
+        if engine.is_none_or(|engine| !engine.accepts_flag(flag)) {
+            let names: Vec<_> =
+                EngineDescriptor::matching(|engine| engine.accepts_flag(flag)).map(|engine| engine.scheme).collect();
             return Err(TargetError::Setting(format!(
                 "{flag} is for {}: start the address with a scheme such as {}://",
                 names.join(", "),
@@ -201,8 +177,8 @@ pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<Strin
     }
     let address = |endpoint: &String| {
         let rest = endpoint.split_once("://").map_or(endpoint.as_str(), |(_, rest)| rest).trim_end_matches('/');
-        let address = if has_port(rest) { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port()) };
-        let wrong = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port()));
+        let address = if has_port(rest) { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port) };
+        let wrong = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port));
         address::check(&address, Purpose::Connect).map(|()| address).map_err(wrong)
     };
     Ok(Some((scheme, endpoints.iter().map(address).collect::<Result<_, _>>()?)))
@@ -221,19 +197,19 @@ fn variable(name: &str) -> Option<String> {
 pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec<String>, TargetError>> {
     let [only] = endpoints else { return None };
     let Scheme { engine, tls } = Scheme::parse(only.strip_suffix("://")?)?;
-    let name = engine.variables().endpoints;
+    let name = engine.variables.endpoints;
     let Some(urls) = variable(name) else {
         let or = if name.is_empty() { "" } else { ", or the variable " };
         return Some(Err(TargetError::Setting(format!("{only} needs an address{or}{name}"))));
     };
     let tls =
-        tls || variable(engine.variables().use_tls).is_some_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
+        tls || variable(engine.variables.use_tls).is_some_and(|it| ["1", "t", "true"].contains(&&*it.to_lowercase()));
     let convert = |url: &str| {
         let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
-        let tls = tls || scheme == "https" || scheme.is_empty() && variable(engine.variables().ca).is_some();
+        let tls = tls || scheme == "https" || (scheme.is_empty() && variable(engine.variables.ca).is_some());
         let rest = rest.trim_end_matches('/');
         let port = match scheme {
-            _ if engine == EngineKind::Etcd || has_port(rest) => "",
+            _ if !engine.urls_imply_http_port || has_port(rest) => "",
             "https" => ":443",
             "http" => ":80",
             _ => "",
@@ -254,9 +230,12 @@ fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
 }
 
 /// Returns the token for an engine, and the file that the token was read from.
-fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<(Option<String>, Option<PathBuf>), TargetError> {
-    let names = engine.variables();
-    if names.token.is_empty() || (engine == EngineKind::Nats && cluster.access.is_none()) {
+fn token(
+    cluster: &ClusterContext,
+    engine: &'static EngineDescriptor,
+) -> Result<(Option<String>, Option<PathBuf>), TargetError> {
+    let names = engine.variables;
+    if names.token.is_empty() || (!engine.watching_needs_token && cluster.access.is_none()) {
         return Ok((None, None));
     }
     let in_home = || {
@@ -271,8 +250,11 @@ fn token(cluster: &ClusterContext, engine: EngineKind) -> Result<(Option<String>
     Ok((token.map(str::to_owned), file))
 }
 
-fn credentials(cluster: &ClusterContext, engine: EngineKind) -> Result<Option<Credentials>, TargetError> {
-    let names = engine.variables();
+fn credentials(
+    cluster: &ClusterContext,
+    engine: &'static EngineDescriptor,
+) -> Result<Option<Credentials>, TargetError> {
+    let names = engine.variables;
     let password = cluster
         .password_file
         .as_ref()
@@ -310,10 +292,10 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
             Ok(None)
         };
     }
-    let names = scheme.engine.variables();
+    let names = scheme.engine.variables;
     let file = |set: &Option<PathBuf>, name| set.clone().or_else(|| variable(name).map(PathBuf::from));
     let system =
-        || SYSTEM_CAS.into_iter().map(PathBuf::from).find(|file| scheme.engine != EngineKind::Etcd && file.is_file());
+        || SYSTEM_CAS.into_iter().map(PathBuf::from).find(|file| scheme.engine.trusts_system_cas && file.is_file());
     let ca = file(&cluster.tls_ca, names.ca)
         .or_else(system)
         .ok_or_else(|| setting(format!("{secure} needs the cluster's CA: pass --tls-ca")))?;
@@ -331,11 +313,11 @@ fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<Client
 pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
     let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
     let (token, token_file) = token(cluster, scheme.engine)?;
-    let preset = EtcdPreset::of(cluster);
-    let files = preset.filter(|_| !cluster.no_discover).map(EtcdPreset::files);
+    let preset = detect_preset(cluster);
     Ok(EngineOptions {
-        fallback_addresses: files
-            .map(|[database, settings]| stored_members::client_addresses(database, settings))
+        fallback_addresses: preset
+            .filter(|_| !cluster.no_discover)
+            .map(|preset| (preset.fallback_addresses)())
             .unwrap_or_default(),
         addresses,
         tls: tls(cluster, scheme)?,
@@ -343,13 +325,69 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>)
         token,
         token_file,
         group: cluster.group.clone(),
-        metrics_port: cluster.metrics_port.or_else(|| preset.map(|_| EtcdPreset::METRICS_PORT)),
+        metrics_port: cluster.metrics_port.or_else(|| preset?.metrics_port),
         http_port: cluster.http_port,
         election_timeout: timeout
             .map_err(|why| TargetError::Setting(format!("election_timeout in the context: {why}")))?
-            .or_else(|| preset?.election_timeout()),
+            .or_else(|| preset?.election_timeout),
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()
     })
+}
+
+/// An engine that `--engine` can start.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalEngine {
+    scheme: &'static str,
+    pub(super) launcher: LocalLauncher,
+}
+
+impl ValueEnum for LocalEngine {
+    fn value_variants<'a>() -> &'a [Self] {
+        static LOCAL_ENGINES: LazyLock<Vec<LocalEngine>> = LazyLock::new(|| {
+            ENGINES
+                .iter()
+                .filter_map(|engine| Some(LocalEngine { scheme: engine.scheme, launcher: engine.launcher? }))
+                .collect()
+        });
+        &LOCAL_ENGINES
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.scheme))
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct LocalEngineArguments {
+    /// Start real servers of this kind instead of raft-tui's own nodes
+    #[arg(long, value_enum, value_name = "NAME", conflicts_with = "processes")]
+    pub engine: Option<LocalEngine>,
+
+    /// The server's executable [default: the one on the PATH]
+    #[arg(long, value_name = "FILE", requires = "engine")]
+    pub program: Option<PathBuf>,
+}
+
+impl LocalEngineArguments {
+    /// Starts the cluster, and also returns its endpoints.
+    pub(super) fn start(
+        &self,
+        nodes: u64,
+        election_timeout: Option<Duration>,
+        seed: u64,
+    ) -> anyhow::Result<(Session, Guard, Vec<String>)> {
+        let LocalEngine { scheme, launcher } = self.engine.context("--engine is not set")?;
+        let server = launcher.server;
+        let spec = LocalSpec {
+            program: self.program.clone().unwrap_or_else(|| server.program().into()),
+            nodes,
+            election_timeout,
+            seed,
+        };
+        server.check(&spec).map_err(TargetError::Setting)?;
+        let (session, guard, addresses) = local::start(server, spec)?;
+        Ok((session, guard, addresses.iter().map(|address| format!("{scheme}://{address}")).collect()))
+    }
 }

@@ -20,7 +20,6 @@ pub mod help;
 mod hyphens;
 pub mod journal;
 pub mod lines;
-pub mod local_engine;
 pub mod node;
 pub mod paths;
 pub mod plain;
@@ -95,7 +94,7 @@ pub struct Arguments {
     pub processes: bool,
 
     #[command(flatten)]
-    pub local: local_engine::LocalEngineArguments,
+    pub local: engine_args::LocalEngineArguments,
 
     /// Leave the processes running at exit, for `raft-tui attach`
     #[arg(long, requires = "processes", requires = "data_dir")]

@@ -1,8 +1,12 @@
 //! Handles termination signals for the subcommands.
 
-use std::io::{self};
+use std::io;
 use std::time::Duration;
 
+use anyhow::Context as _;
+use tokio::sync::watch;
+
+use super::Exit;
 use crate::util::signals::{self, Signals};
 
 /// How long the runtime waits at exit for unfinished tasks, such as a read of standard input.
@@ -14,4 +18,58 @@ pub(super) fn end_signal() -> io::Result<impl Future<Output = ()>> {
     Ok(async move {
         signals.next().await;
     })
+}
+
+/// Notifies a running command that it should shut down.
+#[derive(Clone, Debug)]
+pub struct End(Option<watch::Receiver<bool>>);
+
+impl End {
+    /// Returns a signal that is never triggered.
+    #[must_use]
+    pub const fn never() -> Self {
+        Self(None)
+    }
+
+    /// Returns a sender that triggers the shutdown, and the signal itself.
+    #[must_use]
+    pub fn new() -> (watch::Sender<bool>, Self) {
+        let (trigger, requested) = watch::channel(false);
+        (trigger, Self(Some(requested)))
+    }
+
+    /// Returns whether shutdown was requested.
+    #[must_use]
+    pub fn has_come(&self) -> bool {
+        self.0.as_ref().is_some_and(|requested| *requested.borrow())
+    }
+
+    /// Waits until shutdown is requested.
+    pub async fn came(&self) {
+        let mut requested = self.0.clone();
+        let is_requested = match &mut requested {
+            Some(requested) => requested.wait_for(|requested| *requested).await.is_ok(),
+            None => false,
+        };
+        if !is_requested {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Requests shutdown on the first termination signal. After a second signal or the grace period,
+/// the process exits with the code `forced`.
+pub(super) fn end_of_signals(grace_period: Duration, forced: Exit) -> anyhow::Result<End> {
+    let (trigger, end) = End::new();
+    let first = end_signal().context("installing signal handlers")?;
+    tokio::spawn(async move {
+        first.await;
+        trigger.send_replace(true);
+        if let Ok(again) = end_signal() {
+            let _ = tokio::time::timeout(grace_period, again).await;
+        }
+        // Exit even if the command is blocked on writing its output.
+        std::process::exit(forced as i32);
+    });
+    Ok(end)
 }

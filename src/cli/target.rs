@@ -16,12 +16,12 @@ use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command};
 
 use super::config::list_parts;
-use super::contexts::{AccessArg, ClusterContext, EtcdPreset, Settings, TargetError};
+use super::contexts::{AccessArg, ClusterContext, Settings, TargetError};
 use super::engine_args;
 use super::engine_args::EngineArgs;
 use super::errors::NotAllowed;
 use crate::engine::AttachSpec;
-use crate::engine::kind::{EngineKind, EngineOptions};
+use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::Access;
 use crate::server::control::tokens::{Tokens, is_valid_name};
 use crate::session::member::READ_ONLY;
@@ -148,8 +148,11 @@ impl ConnectArgs {
     pub fn find(&self, endpoints: &[String], environment: &Environment) -> anyhow::Result<ClusterTarget> {
         let mut endpoints = listed(endpoints.iter().map(String::as_str));
         let mut name = self.context.as_ref();
-        if endpoints.is_empty() && name.is_none() && self.engine.preset.is_some() {
-            endpoints.push(EtcdPreset::ENDPOINT.to_owned());
+        if endpoints.is_empty()
+            && name.is_none()
+            && let Some(preset) = self.engine.preset
+        {
+            endpoints.push(preset.endpoint.to_owned());
         }
         if endpoints.is_empty() && name.is_none() {
             endpoints.clone_from(&environment.endpoints);
@@ -195,7 +198,7 @@ impl ClusterTarget {
     }
 
     /// Returns the cluster's engine, or `None` for raft-tui nodes.
-    pub(super) fn engine(&self) -> Option<EngineKind> {
+    pub(super) fn engine(&self) -> Option<&'static EngineDescriptor> {
         Some(engine_args::parse_endpoints(&self.cluster.endpoints).ok()??.0.engine)
     }
 
@@ -224,11 +227,11 @@ impl ClusterTarget {
     pub(super) fn engine_access(&self, choice: TokenChoice) -> Result<Access, NotAllowed> {
         let granted = self.cluster.access.map_or(Access::Viewer, Access::from);
         match choice {
-            _ if let Some(engine) = self.engine().filter(|engine| engine.is_read_only()) => match choice {
+            _ if let Some(engine) = self.engine().filter(|engine| engine.is_read_only) => match choice {
                 TokenChoice::For(Access::Viewer) | TokenChoice::Best => Ok(Access::Viewer),
                 TokenChoice::For(_) => Err(NotAllowed(format!(
                     "raft-tui only watches this engine: use the `{}` command for changes",
-                    engine.name()
+                    engine.scheme
                 ))),
             },
             TokenChoice::For(needed) if needed > granted => Err(NotAllowed(READ_ONLY.to_owned())),

@@ -1,24 +1,49 @@
-//! The Raft implementations that a session can hold: our own nodes (`native/`), and others that are
-//! polled from outside.
+//! The Raft implementations that a session can use: raft-tui's own nodes in [`native`], and the
+//! other engines in the registry below. See `docs/internals/adding-an-engine.md`.
 
 pub mod attach;
 #[cfg(feature = "engines")]
-pub mod etcd;
-#[cfg(feature = "engines")]
-pub mod kind;
+mod descriptor;
 #[cfg(feature = "engines")]
 pub mod local;
 pub mod native;
 #[cfg(feature = "engines")]
-pub mod nats;
+mod options;
 #[cfg(feature = "engines")]
-pub mod nomad;
+pub mod plan;
 #[cfg(feature = "engines")]
 pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
 mod supervisor;
-#[cfg(feature = "engines")]
-pub mod vault;
 
 pub use attach::{AttachSpec, ForeignEngine, attach};
+#[cfg(feature = "engines")]
+pub use descriptor::{EngineDescriptor, LocalLauncher, Preset, Scheme};
+#[cfg(feature = "engines")]
+pub use options::{ClientVariables, Credentials, EngineOptions};
+
+/// Declares each engine's module, and collects their `ENGINE` statics into `ENGINES`.
+///
+/// The macro has the name and syntax of `cfg_if!`, because rustfmt would not find and format
+/// modules that are declared inside an arbitrary macro.
+macro_rules! cfg_if {
+    (if #[$condition:meta] { $(pub mod $engine:ident;)* }) => {
+        $(#[$condition] pub mod $engine;)*
+
+        /// All engines, in the order in which messages list them.
+        #[$condition]
+        pub static ENGINES: &[&EngineDescriptor] = &[$(&$engine::ENGINE),*];
+    };
+}
+
+// The engine registry. Add a new engine at the end.
+cfg_if! {
+    if #[cfg(feature = "engines")] {
+        pub mod etcd;
+        pub mod nats;
+        pub mod vault;
+        pub mod nomad;
+        pub mod consul;
+    }
+}

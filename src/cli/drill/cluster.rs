@@ -10,10 +10,9 @@ use crate::cli::contexts::ClusterContext;
 use crate::cli::engine_args::parse_endpoints;
 use crate::cli::errors::NotAllowed;
 use crate::cli::headless::{self, SessionNeeds};
-use crate::cli::local_engine::LocalEngine;
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
-use crate::engine::kind::EngineKind;
+use crate::engine::EngineDescriptor;
 use crate::engine::native::{self, ProcessSpec, Spec};
 use crate::model::RunState;
 use crate::server::Timing;
@@ -54,12 +53,11 @@ pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
             found.cluster.endpoints.join(",")
         )));
     }
-    let nodes = match () {
-        () if arguments.local.engine == Some(LocalEngine::Nats) => "NATS servers on this machine",
-        () if arguments.local.engine.is_some() => "etcd members on this machine",
-        () if arguments.processes => "processes on this machine",
-        () if arguments.simulated => "simulated nodes",
-        () => "nodes in this process",
+    let nodes = match arguments.local.engine {
+        Some(engine) => format!("{} on this machine", engine.launcher.noun),
+        None if arguments.processes => "processes on this machine".to_owned(),
+        None if arguments.simulated => "simulated nodes".to_owned(),
+        None => "nodes in this process".to_owned(),
     };
     let hint =
         if arguments.endpoints.find().is_ok() { "; pass --context or --endpoints to use an existing one" } else { "" };
@@ -103,20 +101,34 @@ pub(super) async fn open(
     Ok((session, guard, DrillSettings { environment: variables(&cluster, None, false), ..DrillSettings::default() }))
 }
 
+fn unsupported_engine() -> NotAllowed {
+    let supported: Vec<_> =
+        EngineDescriptor::matching(|engine| engine.supports_hook_drills).map(|engine| engine.name).collect();
+    let mut parts = vec![format!("drills on a running cluster need raft-tui nodes or {}", supported.join(" or "))];
+    for engine in EngineDescriptor::matching(|engine| engine.launcher.is_some() && !engine.supports_hook_drills) {
+        parts.push(format!("--engine {} starts a new {} cluster", engine.scheme, engine.name));
+    }
+    NotAllowed(parts.join("; "))
+}
+
 async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Session, Guard, DrillSettings)> {
     let found = arguments.endpoints.find()?;
-    if found.engine().is_some_and(|engine| engine != EngineKind::Etcd) {
-        let why = "drills on a running cluster need raft-tui nodes or etcd; --engine nats starts a new NATS cluster";
-        return Err(NotAllowed(why.into()).into());
+    if found.engine().is_some_and(|engine| !engine.supports_hook_drills) {
+        return Err(unsupported_engine().into());
     }
     let hooks = hooks::allowed(&found, drill, arguments)?;
-    if found.is_foreign() && hooks.commands.is_empty() {
-        return Err(NotAllowed("a drill on a running etcd cluster needs a context with hooks (docs/guide/hooks.md); --engine etcd starts a new cluster".into()).into());
-    }
-    if found.is_foreign() && found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
-        return Err(
-            NotAllowed("the drill's clients write to etcd: set --key-prefix, for example /raft-tui/".into()).into()
-        );
+    if let Some(EngineDescriptor { name, scheme, .. }) = found.engine() {
+        if hooks.commands.is_empty() {
+            let message = format!(
+                "a drill on a running {name} cluster needs a context with hooks (docs/guide/hooks.md); \
+                 --engine {scheme} starts a new cluster"
+            );
+            return Err(NotAllowed(message).into());
+        }
+        if found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
+            let message = format!("the drill's clients write to {name}: set --key-prefix, for example /raft-tui/");
+            return Err(NotAllowed(message).into());
+        }
     }
     let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
     let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MORE);
@@ -137,13 +149,13 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ("RAFT_TUI_TLS_CA", path(&cluster.tls_ca)),
     ];
     if let Ok(Some((scheme, addresses))) = parse_endpoints(&cluster.endpoints)
-        && scheme.engine == EngineKind::Etcd
+        && scheme.engine.supports_hook_drills
     {
         let urls: Vec<_> = addresses
             .iter()
             .map(|address| format!("{}://{address}", if scheme.tls { "https" } else { "http" }))
             .collect();
-        let names = scheme.engine.variables();
+        let names = scheme.engine.variables;
         let of_client = [
             (names.endpoints, Some(urls.join(","))),
             (names.ca, path(&cluster.tls_ca)),

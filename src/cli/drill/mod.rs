@@ -20,9 +20,9 @@ use tokio::sync::{broadcast, watch};
 use super::config::text_of;
 use super::contexts::ClusterContext;
 use super::elections::{self, ElectionsArguments};
+use super::engine_args::LocalEngineArguments;
 use super::errors::ConfigError;
-use super::headless::{self, End, Endpoints, Output, OutputArguments};
-use super::local_engine::LocalEngineArguments;
+use super::headless::{End, Endpoints, Output, OutputArguments};
 use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
@@ -358,7 +358,7 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
     let end = {
         let _entered = runtime.enter();
-        headless::end_of_signals(AFTER_SIGNAL, Exit::Aborted)?
+        super::shutdown::end_of_signals(AFTER_SIGNAL, Exit::Aborted)?
     };
     let running = run_each(&drills, arguments, out, err, &end);
     let reports = if arguments.simulated { in_virtual_time(running)? } else { runtime.block_on(running) };

@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use super::super::engine_args::{self, EngineArgs};
 use super::super::target::{self, listed};
 use super::super::{Exit, toml_file};
-use crate::cli::contexts::{AccessArg, ClusterContext, EtcdPreset, Settings, TargetError, check_name};
+use crate::cli::contexts::{AccessArg, ClusterContext, Settings, TargetError, check_name};
 use crate::cli::target::check_cluster;
 use crate::model::Access;
 use crate::util::text::sanitize_str;
@@ -112,8 +112,10 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             if !endpoints.is_empty() {
                 cluster.endpoints.clone_from(endpoints);
             }
-            if cluster.endpoints.is_empty() && engine.preset.is_some() {
-                cluster.endpoints.push(EtcdPreset::ENDPOINT.to_owned());
+            if cluster.endpoints.is_empty()
+                && let Some(preset) = engine.preset
+            {
+                cluster.endpoints.push(preset.endpoint.to_owned());
             }
             if cluster.endpoints.is_empty() {
                 return Err(TargetError::NoEndpoints.into());

@@ -12,8 +12,10 @@ use clap::Args;
 
 use super::super::Exit;
 use super::super::lines::{Form, InputLine};
+use super::plan::{Approval, planner};
 use super::{End, Endpoints, Output, OutputArguments, not_armed, time};
 use crate::cli::errors::{NotAllowed, UsageError};
+use crate::engine::plan::{PlanRequest, PlannedOperation};
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
 use crate::machine::{self, CommandSet, PlainText};
@@ -87,6 +89,15 @@ impl CtlArguments {
             Some(hold) => FaultsLast::For(hold.clamp(least, Duration::from_millis(TTL_MS_MAX))),
             None => FaultsLast::WithCommand,
         }
+    }
+
+    /// Returns the operation if the target's engine runs it as a plan.
+    pub(super) fn planned_operation(&self) -> Result<Option<Box<dyn PlannedOperation>>, GrammarError> {
+        planner(&self.endpoints).map_or(Ok(None), |planner| planner(PlanRequest::Ctl(self.operation.join(" "))))
+    }
+
+    pub(super) fn approval(&self) -> Approval<'_> {
+        Approval { dry_run: self.dry_run, arm: self.arm.as_deref(), yes: self.yes, confirm: self.confirm.as_deref() }
     }
 
     fn held(&self) -> Option<Duration> {

@@ -7,6 +7,7 @@ use super::{Endpoints, Output};
 use crate::cli::Exit;
 use crate::cli::errors::{NotReached, UsageError};
 use crate::cli::target::TokenChoice;
+use crate::engine::EngineDescriptor;
 use crate::insight::group_list::GroupHealth;
 use crate::insight::report::VERSION;
 use crate::model::Access;
@@ -21,11 +22,14 @@ async fn survey(endpoints: &Endpoints) -> anyhow::Result<Option<SurveyResult>> {
     Ok(Some(groups::list(&mut *source).await))
 }
 
+fn single_group_error() -> UsageError {
+    let engines = EngineDescriptor::matching(|engine| engine.groups.is_some());
+    let schemes = engines.map(|engine| format!("{}://", engine.scheme)).collect::<Vec<_>>().join(" or ");
+    UsageError(format!("this cluster is a single Raft group: use `raft-tui status`, or a {schemes} address"))
+}
+
 pub(super) fn run(arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let single =
-        || UsageError("this cluster is a single Raft group: use `raft-tui status`, or a nats:// address".into());
-    let list = runtime.block_on(survey(&arguments.endpoints))?.ok_or_else(single)?.map_err(NotReached)?;
+    let list = super::block_on(survey(&arguments.endpoints))?.ok_or_else(single_group_error)?.map_err(NotReached)?;
     let document = || serde_json::json!({"version": VERSION, "groups": list.groups()});
     match arguments.output.output {
         Output::Table => {

@@ -8,7 +8,6 @@ pub mod check;
 pub mod client;
 pub mod context;
 pub mod ctl;
-pub mod etcd;
 pub mod forecast;
 mod groups;
 pub mod load;
@@ -17,6 +16,7 @@ pub mod member;
 pub mod observe;
 pub mod outcome;
 mod ownership;
+pub mod plan;
 pub mod recover;
 pub mod snapshot;
 mod spool;
@@ -30,13 +30,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
-use tokio::sync::watch as latest;
 
 use super::Exit;
 use super::contexts::Settings;
 use super::errors::{NotAllowed, NotReached};
+pub use super::shutdown::End;
+use super::shutdown::{LEFTOVERS, end_of_signals};
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
-use crate::engine::kind::EngineKind;
 use crate::engine::native::Spec;
 use crate::engine::{AttachSpec, attach, native};
 use crate::model::{Access, ClusterView, Condition, Operation, RefusalCode, Refused, values};
@@ -83,8 +83,8 @@ pub enum Headless {
     #[command(after_help = snapshot::EXAMPLE)]
     Snapshot(snapshot::SnapshotArguments),
     /// Check etcd 3.5 membership data before upgrading to 3.6
-    #[command(after_help = etcd::UPGRADE_EXAMPLE)]
-    UpgradeCheck(etcd::UpgradeCheckArguments),
+    #[command(after_help = plan::UPGRADE_EXAMPLE)]
+    UpgradeCheck(plan::UpgradeCheckArguments),
     /// Rebuild a cluster from one node after permanent quorum loss
     #[command(after_help = recover::EXAMPLE)]
     Recover(recover::RecoverArguments),
@@ -124,7 +124,7 @@ impl Endpoints {
 
     fn groups(&self) -> anyhow::Result<observe::Groups> {
         let found = self.find()?;
-        if found.engine() != Some(EngineKind::Nats) || found.cluster.group.is_some() {
+        if found.engine().is_none_or(|engine| engine.groups.is_none()) || found.cluster.group.is_some() {
             return Ok(None);
         }
         Ok(found.spec(TokenChoice::For(Access::Viewer))?.groups())
@@ -169,47 +169,8 @@ pub fn not_armed(refused: Refused) -> anyhow::Error {
     }
 }
 
-/// Notifies a running command that it should shut down.
-#[derive(Clone, Debug)]
-pub struct End(Option<latest::Receiver<bool>>);
-
-impl End {
-    /// Returns a signal that is never triggered.
-    #[must_use]
-    pub const fn never() -> Self {
-        Self(None)
-    }
-
-    /// Returns a sender that triggers the shutdown, and the signal itself.
-    #[must_use]
-    pub fn new() -> (latest::Sender<bool>, Self) {
-        let (call, called) = latest::channel(false);
-        (call, Self(Some(called)))
-    }
-
-    /// Returns whether shutdown was requested.
-    #[must_use]
-    pub fn has_come(&self) -> bool {
-        self.0.as_ref().is_some_and(|called| *called.borrow())
-    }
-
-    /// Waits until shutdown is requested.
-    pub async fn came(&self) {
-        let mut called = self.0.clone();
-        let came = match &mut called {
-            Some(called) => called.wait_for(|called| *called).await.is_ok(),
-            None => false,
-        };
-        if !came {
-            std::future::pending::<()>().await;
-        }
-    }
-}
-
 /// How long to wait for the cluster to shut down.
 const CLOSING: Duration = Duration::from_secs(5);
-/// How long what is left of the program may take: a read of standard input.
-const LEFTOVERS: Duration = Duration::from_millis(50);
 /// How long a client waits before it tries again to connect.
 const CONNECT_AGAIN: Duration = Duration::from_millis(100);
 /// How long a command may keep running after a termination signal.
@@ -294,7 +255,17 @@ impl Headless {
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
             // `client` may have endless input, so it needs a writer that reports errors.
             Self::Client(_) => self.over_a_session(&mut io::stdout(), err),
-            _ if let Some(request) = etcd::EtcdRequest::of(self)? => request.run(&self.endpoints().0, out),
+            Self::UpgradeCheck(arguments) => block_on(plan::upgrade_check(arguments, out)),
+            Self::Snapshot(arguments) if let Some(save) = arguments.planned_save() => {
+                snapshot::save_with_plan(save, out)
+            }
+            Self::Ctl(arguments) if let Some(operation) = arguments.planned_operation()? => block_on(plan::run(
+                &*operation,
+                &arguments.endpoints,
+                arguments.approval(),
+                arguments.output.output,
+                out,
+            )),
             _ => self.over_a_session(out, err),
         }
     }
@@ -395,6 +366,12 @@ impl Headless {
     }
 }
 
+/// Runs a command that needs no session on a single-threaded runtime.
+fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting the runtime")?;
+    runtime.block_on(command)
+}
+
 /// Runs a streaming command. Returns `abandoned` if standard output is closed first.
 async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandoned: Exit) -> anyhow::Result<Exit> {
     tokio::select! {
@@ -435,21 +412,4 @@ async fn client_over_a_session(
         closed(guard).await;
     }
     went
-}
-
-/// Requests shutdown on the first termination signal. After a second signal or the grace period,
-/// the process exits with the code `forced`.
-pub(super) fn end_of_signals(patience: Duration, forced: Exit) -> anyhow::Result<End> {
-    let (call, end) = End::new();
-    let first = super::shutdown::end_signal().context("installing signal handlers")?;
-    tokio::spawn(async move {
-        first.await;
-        call.send_replace(true);
-        if let Ok(again) = super::shutdown::end_signal() {
-            let _ = tokio::time::timeout(patience, again).await;
-        }
-        // Exit even if the command is blocked on writing its output.
-        std::process::exit(forced as i32);
-    });
-    Ok(end)
 }

@@ -13,9 +13,11 @@ use serde::Serialize;
 use super::super::Exit;
 use super::super::node::cluster_name;
 use super::ownership::OwnerChange;
+use super::plan::{self, PlanArguments};
 use super::spool::Spool;
 use super::{End, Endpoints, Output, OutputArguments};
-use crate::cli::errors::{NotAllowed, NotReached};
+use crate::cli::errors::{NotAllowed, NotReached, UsageError};
+use crate::engine::plan::PlanRequest;
 use crate::insight::report::VERSION;
 use crate::model::{RefusalCode, values};
 use crate::raft::NodeId;
@@ -75,7 +77,7 @@ pub struct SaveArguments {
     pub via: Option<NodeId>,
 
     #[command(flatten)]
-    pub plan: super::etcd::PlanArguments,
+    pub plan: PlanArguments,
 
     #[command(flatten)]
     pub endpoints: Endpoints,
@@ -119,6 +121,12 @@ impl SnapshotArguments {
     #[must_use]
     pub const fn is_save(&self) -> bool {
         matches!(self.what, SnapshotCommand::Save(_))
+    }
+
+    /// Returns the arguments of `snapshot save` if the backup must run as an engine's plan.
+    pub(super) fn planned_save(&self) -> Option<&SaveArguments> {
+        let SnapshotCommand::Save(save) = &self.what else { return None };
+        (plan::planner(&save.endpoints).is_some() || save.plan.dry_run).then_some(save)
     }
 
     pub(super) fn endpoints(&self) -> Endpoints {
@@ -177,7 +185,26 @@ impl<'a> BackupDocument<'a> {
     }
 }
 
-/// Takes a backup.
+/// Takes a backup by running an engine's plan.
+pub(super) fn save_with_plan(arguments: &SaveArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let SaveArguments { file, force, via, endpoints, output, .. } = arguments;
+    if via.is_some() {
+        let engines = plan::engine_names();
+        return Err(
+            UsageError(format!("--via is not supported on {engines}, where a healthy follower is chosen")).into()
+        );
+    }
+    let spool = if arguments.plan.dry_run { None } else { Some(Spool::new(file)?) };
+    let file = spool.as_ref().map_or_else(|| file.clone(), Spool::file);
+    let operation = plan::require(endpoints, PlanRequest::SaveSnapshot { file, overwrite: *force })?;
+    let exit = super::block_on(plan::run(&*operation, endpoints, arguments.plan.approval(), output.output, out))?;
+    if let Some(spool) = spool {
+        spool.drain()?;
+    }
+    Ok(exit)
+}
+
+/// Takes a backup of a cluster of raft-tui nodes.
 pub async fn save(
     session: Session,
     arguments: &SnapshotArguments,

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::VARIABLES;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::{Cause, Procedure, Repair};
 use crate::util::text::{absolute_shell_path, shell_word};
 

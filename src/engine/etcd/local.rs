@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
+use crate::engine::EngineOptions;
 use crate::engine::ForeignEngine;
-use crate::engine::kind::EngineOptions;
 use crate::engine::local::{LocalMember, LocalServer, LocalSpec};
 use crate::raft::NodeId;
 
@@ -42,7 +42,7 @@ impl LocalServer for EtcdServer {
     }
 
     fn engine(&self, options: EngineOptions) -> ForeignEngine {
-        super::engine(options)
+        super::ENGINE.configure(options)
     }
 
     fn configure(&self, command: &mut Command, spec: &LocalSpec, member: &LocalMember) -> io::Result<()> {

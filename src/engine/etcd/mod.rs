@@ -9,21 +9,35 @@ pub mod local;
 mod messages;
 pub mod operate;
 mod peer_port;
+mod planner;
+mod presets;
 pub mod read;
-pub mod stored_members;
 mod symptoms;
 
 use std::sync::Arc;
 
-use super::kind::{ClientVariables, EngineOptions};
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackSpec;
-use super::{ForeignEngine, polled};
-use crate::model::EngineInfo;
+use super::{ClientVariables, EngineDescriptor, EngineOptions, LocalLauncher, polled};
+use crate::session::member::Dial;
 use api::Api;
 
-pub(super) const VARIABLES: ClientVariables = ClientVariables {
+pub static ENGINE: EngineDescriptor = EngineDescriptor {
+    advice: commands::procedures,
+    variables: VARIABLES,
+    flags: &["--user", "--password-file", "--metrics-port", "--http-port", "--key-prefix"],
+    presets: &[presets::KUBEADM, presets::K3S],
+    trusts_system_cas: false,
+    urls_imply_http_port: false,
+    launcher: Some(LocalLauncher { server: &local::EtcdServer, noun: "etcd members" }),
+    is_read_only: false,
+    planner: Some(planner::operation),
+    supports_hook_drills: true,
+    ..EngineDescriptor::new("etcd", "etcd", 2379, connect)
+};
+
+const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "ETCDCTL_ENDPOINTS",
     ca: "ETCDCTL_CACERT",
     cert: "ETCDCTL_CERT",
@@ -39,17 +53,13 @@ const ELECTION_TIMEOUT_US: u64 = 1_000_000;
 /// Earlier releases report no applied index.
 const OLDEST_VERSION: &str = "3.4";
 
-pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
-    let info = EngineInfo { name: "etcd".to_owned(), procedures: commands::procedures(&options) };
+fn connect(options: &EngineOptions) -> Dial {
     let spec = TrackSpec {
-        every_us: calls::position_every(&options).as_micros() as u64,
-        ..TrackSpec::new(&info.name, &options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
+        every_us: calls::position_every(options).as_micros() as u64,
+        ..TrackSpec::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
     };
-    let connect = move || {
-        let cluster = Arc::new(calls::Cluster::new(options.clone()));
-        let (directory, polls) = (Directory::new(&options), Arc::clone(&cluster));
-        let dial = polled::dial(spec.clone(), directory, move |address| calls::sources(&polls, address));
-        operable(dial, options.access, move |address| Api::new(&cluster, address))
-    };
-    ForeignEngine { info, connect: Arc::new(connect), groups: None }
+    let cluster = Arc::new(calls::Cluster::new(options.clone()));
+    let polled_cluster = Arc::clone(&cluster);
+    let dial = polled::dial(spec, Directory::new(options), move |address| calls::sources(&polled_cluster, address));
+    operable(dial, options.access, move |address| Api::new(&cluster, address))
 }

@@ -5,7 +5,7 @@ use std::io;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::reading::SourceError;
 use crate::transport::address;
 use crate::transport::net::{Net as _, Tcp, Wire};

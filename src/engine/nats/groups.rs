@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::monitor::{Group, Monitor};
 use super::read::{RaftzGroup, Routes, peer_id};
 use super::{META, NO_JETSTREAM};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::snapshot;
@@ -87,7 +87,7 @@ impl Survey {
             spec: super::track_spec(options),
             directory: Directory::default(),
             servers: options.addresses.iter().map(server).collect(),
-            engine: Arc::new(super::info()),
+            engine: Arc::new(super::ENGINE.info(options)),
             behind: None,
         }
     }

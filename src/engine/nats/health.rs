@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::monitor::Monitor;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::reading::{SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec};

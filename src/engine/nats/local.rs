@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::api::Api;
 use super::source::Cluster;
+use crate::engine::EngineOptions;
 use crate::engine::ForeignEngine;
-use crate::engine::kind::EngineOptions;
 use crate::engine::local::{LocalMember, LocalServer, LocalSpec};
 use crate::raft::NodeId;
 use crate::transport::net::BoxFuture;
@@ -47,7 +47,7 @@ impl LocalServer for NatsServer {
     }
 
     fn engine(&self, options: EngineOptions) -> ForeignEngine {
-        super::engine(EngineOptions { group: Some(STREAM.to_owned()), ..options })
+        super::ENGINE.configure(EngineOptions { group: Some(STREAM.to_owned()), ..options })
     }
 
     fn configure(&self, command: &mut Command, _: &LocalSpec, member: &LocalMember) -> io::Result<()> {

@@ -15,16 +15,26 @@ mod source;
 
 use std::sync::Arc;
 
-use super::ForeignEngine;
-use super::kind::{ClientVariables, EngineOptions};
 use super::polled::directory::Directory;
 use super::polled::operable::operable;
 use super::polled::track::TrackSpec;
-use super::polled::{self};
-use crate::model::{Cause, EngineInfo, Procedure, Repair};
+use super::{ClientVariables, EngineDescriptor, EngineOptions, LocalLauncher, polled};
+use crate::model::{Cause, Procedure, Repair};
+use crate::session::member::Dial;
+
+pub static ENGINE: EngineDescriptor = EngineDescriptor {
+    advice: procedures,
+    variables: VARIABLES,
+    flags: &["--user", "--password-file", "--group"],
+    watching_needs_token: false,
+    groups: Some(|options| Box::new(groups::Survey::new(options))),
+    launcher: Some(LocalLauncher { server: &local::NatsServer, noun: "NATS servers" }),
+    is_read_only: false,
+    ..EngineDescriptor::new("nats", "NATS", 8222, connect)
+};
 
 /// `NATS_URL` names client ports, so it cannot supply the addresses.
-pub(super) const VARIABLES: ClientVariables = ClientVariables {
+const VARIABLES: ClientVariables = ClientVariables {
     ca: "NATS_CA",
     cert: "NATS_CERT",
     key: "NATS_KEY",
@@ -46,11 +56,11 @@ const META: &str = "_meta_";
 const NO_JETSTREAM: &str = "it is not part of a JetStream cluster";
 
 fn track_spec(options: &EngineOptions) -> TrackSpec {
-    TrackSpec::new("NATS", options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
+    TrackSpec::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
 }
 
-fn info() -> EngineInfo {
-    let procedures = vec![
+fn procedures(_: &EngineOptions) -> Vec<Procedure> {
+    vec![
         Procedure::new(Repair::MoveLeader, "make {node} the leader", Some("raft-tui ctl transfer {node}")),
         Procedure::new(
             Repair::Retire,
@@ -89,23 +99,17 @@ fn info() -> EngineInfo {
             Cause::Unhealthy,
             "read the log of {node} about the stream that /healthz names, and check its disk. A restart makes it recover its replicas from the others",
         ),
-    ];
-    EngineInfo { name: "NATS".to_owned(), procedures }
+    ]
 }
 
-pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
-    let surveyed = options.clone();
-    let connect = move || {
-        let cluster = Arc::new(source::Cluster::new(options.clone()));
-        let (directory, polls) = (Directory::new(&options), Arc::clone(&cluster));
-        let dial = polled::dial(track_spec(&options), directory, move |address| {
-            vec![Box::new(source::Server::new(&polls, address)), Box::new(health::Health::new(&polls.options, address))]
-        });
-        operable(dial, options.access, move |address| api::Api::new(&cluster, address))
-    };
-    ForeignEngine {
-        info: info(),
-        connect: Arc::new(connect),
-        groups: Some(Arc::new(move || Box::new(groups::Survey::new(&surveyed)))),
-    }
+fn connect(options: &EngineOptions) -> Dial {
+    let cluster = Arc::new(source::Cluster::new(options.clone()));
+    let polled_cluster = Arc::clone(&cluster);
+    let dial = polled::dial(track_spec(options), Directory::new(options), move |address| {
+        vec![
+            Box::new(source::Server::new(&polled_cluster, address)),
+            Box::new(health::Health::new(&polled_cluster.options, address)),
+        ]
+    });
+    operable(dial, options.access, move |address| api::Api::new(&cluster, address))
 }

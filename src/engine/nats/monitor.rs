@@ -10,7 +10,7 @@ use time::format_description::well_known::Rfc3339;
 
 use super::META;
 use super::read::{Raftz, Routez};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
 use crate::engine::polled::reading::SourceError;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::monitor::{Group, Monitor, Settings};
 use super::read::{RaftzGroup, Routes, Routez, peer_id};
 use super::{META, NO_JETSTREAM};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::reading::{CounterSample, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec};

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::autopilot::Autopilot;
 use super::{Product, read};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::Source;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::{self, TIMEOUT};

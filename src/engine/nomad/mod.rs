@@ -9,32 +9,37 @@ mod read;
 
 use std::sync::Arc;
 
-use super::ForeignEngine;
-use super::kind::{ClientVariables, EngineOptions};
-use super::polled;
 use super::polled::directory::Directory;
 use super::polled::track::TrackSpec;
-use crate::model::{Cause, EngineInfo, Procedure, Repair};
+use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
+use crate::model::{Cause, Procedure, Repair};
+use crate::session::member::Dial;
 use agent::{Agent, Cluster};
+
+pub static ENGINE: EngineDescriptor = EngineDescriptor {
+    advice: |options| procedures(&NOMAD, options),
+    variables: NOMAD.variables,
+    ..EngineDescriptor::new("nomad", NOMAD.name, 4646, |options| connect(&NOMAD, options))
+};
 
 const JOIN: &str = "check that {node} has the same gossip key (`encrypt` and its keyring files), region or datacenter, CA and bootstrap_expect as the others, and can reach its retry_join addresses; its log names the error. Then restart it";
 
 /// The differences between Nomad and Consul.
 pub(super) struct Product {
-    name: &'static str,
-    election_timeout_us: u64,
-    oldest_version: &'static str,
+    pub(super) name: &'static str,
+    pub(super) election_timeout_us: u64,
+    pub(super) oldest_version: &'static str,
     /// The setting that decides where the HTTP API listens.
-    api_setting: &'static str,
+    pub(super) api_setting: &'static str,
     /// A hint that is shown when a server without a leader rejects the token.
-    recovery_hint: &'static str,
-    remove_peer: &'static str,
+    pub(super) recovery_hint: &'static str,
+    pub(super) remove_peer: &'static str,
     /// The path of the recovery file, in the data directory.
-    peers_file: &'static str,
+    pub(super) peers_file: &'static str,
     pub(super) variables: ClientVariables,
 }
 
-pub(super) const NOMAD: Product = Product {
+const NOMAD: Product = Product {
     name: "Nomad",
     election_timeout_us: 1_000_000,
     oldest_version: "1.7",
@@ -53,34 +58,13 @@ pub(super) const NOMAD: Product = Product {
     },
 };
 
-pub(super) const CONSUL: Product = Product {
-    name: "Consul",
-    election_timeout_us: 5_000_000,
-    oldest_version: "1.7",
-    api_setting: "client_addr",
-    recovery_hint: "; the agent recovery token still works",
-    remove_peer: "consul operator raft remove-peer -id {id}",
-    peers_file: "raft/peers.json",
-    variables: ClientVariables {
-        endpoints: "CONSUL_HTTP_ADDR",
-        ca: "CONSUL_CACERT",
-        cert: "CONSUL_CLIENT_CERT",
-        key: "CONSUL_CLIENT_KEY",
-        server_name: "CONSUL_TLS_SERVER_NAME",
-        token: "CONSUL_HTTP_TOKEN",
-        token_file: "CONSUL_HTTP_TOKEN_FILE",
-        use_tls: "CONSUL_HTTP_SSL",
-        ..ClientVariables::NONE
-    },
-};
-
-pub(super) fn engine(product: &'static Product, options: EngineOptions) -> ForeignEngine {
+pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Procedure> {
     let peers_file = format!("{} (docs/guide/vault-nomad-consul.md has the format)", product.peers_file);
-    let procedures = vec![
+    vec![
         Procedure::new(
             Repair::Replace,
             "remove {node}, and start a new server with an empty data directory",
-            Some(&product.variables.command(&options, "{leader_address}", product.remove_peer)),
+            Some(&product.variables.command(options, "{leader_address}", product.remove_peer)),
         ),
         Procedure::new(
             Repair::Recover,
@@ -119,15 +103,11 @@ pub(super) fn engine(product: &'static Product, options: EngineOptions) -> Forei
             Cause::Stuck,
             "{node} is in contact with the leader but stores no entries: check whether its disk is full or failing, and read its log",
         ),
-    ];
-    let connect = move || {
-        let cluster = Arc::new(Cluster::new(product, options.clone()));
-        let spec = TrackSpec::new(product.name, &options, product.election_timeout_us, product.oldest_version);
-        polled::dial(spec, Directory::new(&options), move |address| vec![Box::new(Agent::new(&cluster, address))])
-    };
-    ForeignEngine {
-        info: EngineInfo { name: product.name.to_owned(), procedures },
-        connect: Arc::new(connect),
-        groups: None,
-    }
+    ]
+}
+
+pub(super) fn connect(product: &'static Product, options: &EngineOptions) -> Dial {
+    let cluster = Arc::new(Cluster::new(product, options.clone()));
+    let spec = TrackSpec::new(product.name, options, product.election_timeout_us, product.oldest_version);
+    polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Agent::new(&cluster, address))])
 }

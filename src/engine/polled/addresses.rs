@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::reading::{ListedMember, SourceError, SourceReading};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::ConnectFailure;
 use crate::transport::address;
 

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::addresses::MemberAddresses;
 use super::reading::ListedMember;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::MemberLabel;
 use crate::raft::NodeId;
 use crate::util::labels::{self, LABELED};

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::certificate::{CertificateStatus, ServerCertificate};
 use super::reading::{SourceError, SourceReading};
 use super::tls::{self, ClientTls};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::ConnectFailure;
 use crate::transport::address;
 use crate::transport::net::{BoxFuture, Net as _, Tcp, Wire};

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::http::{Channel, Protocol, Reply};
 use super::reading::SourceError;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 
 /// The timeout of an ordinary call.
 pub(in crate::engine) const TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::util::secrets;
 use crate::util::sync::lock;
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::HEARTBEAT_US;
 use super::read::{self, OwnState};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::TIMEOUT;
 use crate::engine::polled::progress::ReportedProgress;

@@ -9,15 +9,21 @@ mod read;
 
 use std::sync::Arc;
 
-use super::kind::{ClientVariables, EngineOptions};
 use super::polled::directory::Directory;
 use super::polled::track::TrackSpec;
-use super::{ForeignEngine, polled};
-use crate::model::{Cause, EngineInfo, Procedure, Repair};
+use super::{ClientVariables, EngineDescriptor, EngineOptions, polled};
+use crate::model::{Cause, Procedure, Repair};
+use crate::session::member::Dial;
 use list::Cluster;
 use member::Member;
 
-pub(super) const VARIABLES: ClientVariables = ClientVariables {
+pub static ENGINE: EngineDescriptor = EngineDescriptor {
+    advice: procedures,
+    variables: VARIABLES,
+    ..EngineDescriptor::new("vault", "Vault", 8200, connect)
+};
+
+const VARIABLES: ClientVariables = ClientVariables {
     endpoints: "VAULT_ADDR",
     ca: "VAULT_CACERT",
     cert: "VAULT_CLIENT_CERT",
@@ -35,10 +41,10 @@ const HEARTBEAT_US: u64 = 5_000_000;
 /// The first release whose standbys report their contact with the active member.
 const OLDEST_VERSION: &str = "1.19";
 
-pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
-    let unseal = VARIABLES.command(&options, "{address}", "vault operator unseal");
-    let remove = VARIABLES.command(&options, "{leader_address}", "vault operator raft remove-peer {name}");
-    let procedures = vec![
+fn procedures(options: &EngineOptions) -> Vec<Procedure> {
+    let unseal = VARIABLES.command(options, "{address}", "vault operator unseal");
+    let remove = VARIABLES.command(options, "{leader_address}", "vault operator raft remove-peer {name}");
+    vec![
         Procedure::new(Repair::Unseal, "unseal {node}", Some(&unseal)),
         Procedure::new(
             Repair::UnsealLearner,
@@ -75,16 +81,12 @@ pub(super) fn engine(options: EngineOptions) -> ForeignEngine {
             Cause::PeerAddress,
             "restart {node} with its former cluster_addr, and unseal it. If that address is gone, remove {node} and join it again with an empty data directory",
         ),
-    ];
-    let connect = move || {
-        let cluster = Arc::new(Cluster::new(options.clone()));
-        let mut spec = TrackSpec::new("Vault", &options, HEARTBEAT_US, OLDEST_VERSION);
-        spec.election_timeout_us = spec.election_timeout_us.max(Some(HEARTBEAT_US));
-        polled::dial(spec, Directory::new(&options), move |address| vec![Box::new(Member::new(&cluster, address))])
-    };
-    ForeignEngine {
-        info: EngineInfo { name: "Vault".to_owned(), procedures },
-        connect: Arc::new(connect),
-        groups: None,
-    }
+    ]
+}
+
+fn connect(options: &EngineOptions) -> Dial {
+    let cluster = Arc::new(Cluster::new(options.clone()));
+    let mut spec = TrackSpec::new(ENGINE.name, options, HEARTBEAT_US, OLDEST_VERSION);
+    spec.election_timeout_us = spec.election_timeout_us.max(Some(HEARTBEAT_US));
+    polled::dial(spec, Directory::new(options), move |address| vec![Box::new(Member::new(&cluster, address))])
 }

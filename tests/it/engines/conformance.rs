@@ -196,13 +196,13 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn etcd_conforms() {
-    use raft_tui::engine::kind::{EngineKind, EngineOptions};
+    use raft_tui::engine::{EngineOptions, etcd};
 
     use crate::support::etcd::{CLIENT_PORT, Etcd};
 
     let Some(etcd) = Etcd::start(&[]) else { return };
     let addresses = vec![etcd.address(0, CLIENT_PORT)];
-    let engine = EngineKind::Etcd.with(EngineOptions { addresses: addresses.clone(), ..EngineOptions::default() });
+    let engine = etcd::ENGINE.configure(EngineOptions { addresses: addresses.clone(), ..EngineOptions::default() });
     let spec = AttachSpec { engine: Some(engine), ..AttachSpec::new(Arc::new(Tcp), addresses) };
     let session = SessionHandle::take(attach(spec).await.expect("it answers").0);
     let view = view_when(&session, is_healthy).await;
@@ -214,7 +214,7 @@ async fn etcd_conforms() {
 #[cfg(target_os = "linux")]
 #[tokio::main(flavor = "current_thread")]
 pub async fn servers_conform(servers: &crate::support::servers::Servers) {
-    use raft_tui::engine::kind::EngineOptions;
+    use raft_tui::engine::EngineOptions;
 
     let options = EngineOptions {
         addresses: servers.addresses(),
@@ -222,7 +222,7 @@ pub async fn servers_conform(servers: &crate::support::servers::Servers) {
         ..EngineOptions::default()
     };
     let spec = AttachSpec {
-        engine: Some(servers.engine.with(options)),
+        engine: Some(servers.engine.configure(options)),
         ..AttachSpec::new(Arc::new(Tcp), servers.addresses())
     };
     let session = SessionHandle::take(attach(spec).await.expect("it answers").0);

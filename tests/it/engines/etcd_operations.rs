@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::process::Command;
 
+use raft_tui::engine::EngineOptions;
 use raft_tui::engine::etcd::bolt;
 use raft_tui::engine::etcd::operate::{EtcdOperation, EtcdOperator};
-use raft_tui::engine::kind::EngineOptions;
 
 use crate::support::command::{Ran, finish, run};
 use crate::support::etcd::{CLIENT_PORT, Etcd};

@@ -1,6 +1,6 @@
 //! Real NATS servers.
 
-use raft_tui::engine::kind::EngineKind;
+use raft_tui::engine::nats;
 
 use super::conformance::servers_conform;
 use crate::support::command::{run, run_with};
@@ -61,7 +61,7 @@ fn a_group_is_opened_from_the_list_and_its_leader_is_moved() {
 #[test]
 #[ignore = "needs nats-server"]
 fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
-    let Some(server) = program(EngineKind::Nats) else { return };
+    let Some(server) = program(&nats::ENGINE) else { return };
     let mut console = Program::start(&["--engine", "nats", "--program", &server.to_string_lossy(), "--nodes", "3"]);
     console.good("wait converged timeout 120s");
     console.good_soon("submit SET city Oslo");

@@ -1,6 +1,6 @@
 //! Real Vault, Nomad and Consul servers, watched with the policies that the guide prints.
 
-use raft_tui::engine::kind::EngineKind;
+use raft_tui::engine::{consul, nomad, vault};
 use raft_tui::recording::Recording;
 use serde_json::{Value, json};
 
@@ -30,9 +30,9 @@ fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
     assert!(servers.run("submit --access operator SET a 1").has(&["only watches"]));
     let (names, url, home) =
-        (servers.engine.variables(), format!("http://{}", servers.addresses()[2]), servers.directory.path());
+        (servers.engine.variables, format!("http://{}", servers.addresses()[2]), servers.directory.path());
     let (environment, scheme) =
-        ([(names.endpoints, &*url), (names.token, &servers.token)], format!("{}://", servers.engine.name()));
+        ([(names.endpoints, &*url), (names.token, &servers.token)], format!("{}://", servers.engine.scheme));
     let check = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment);
     assert_eq!(check.code, 0, "{check:?}");
     let without_token = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment[..1]);
@@ -61,7 +61,7 @@ fn is_watched_safely(servers: &Servers) {
 }
 
 fn start_vault() -> Option<Servers> {
-    let mut vault = Servers::start_isolated(EngineKind::Vault)?;
+    let mut vault = Servers::start_isolated(&vault::ENGINE)?;
     let keys = vault.http(0, "PUT /v1/sys/init", &json!({"secret_shares": 1, "secret_threshold": 1}));
     vault.root_token = text(&keys["root_token"]);
     let key = json!({"key": keys["keys"][0]});
@@ -119,7 +119,7 @@ fn loses_its_followers(mut servers: Servers) {
 #[test]
 #[ignore = "needs `tests/servers.sh nomad`"]
 fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
-    let Some(mut nomad) = Servers::start_isolated(EngineKind::Nomad) else { return };
+    let Some(mut nomad) = Servers::start_isolated(&nomad::ENGINE) else { return };
     nomad.root_token = text(&nomad.http(0, "POST /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     nomad.http(0, "POST /v1/acl/policy/watch", &json!({"Name": "watch", "Rules": policy("Nomad")}));
     nomad.token =
@@ -130,7 +130,7 @@ fn a_dead_nomad_server_is_reported_before_autopilot_notices() {
 #[test]
 #[ignore = "needs `tests/servers.sh consul`"]
 fn a_dead_consul_server_is_reported_before_autopilot_notices() {
-    let Some(mut consul) = Servers::start_isolated(EngineKind::Consul) else { return };
+    let Some(mut consul) = Servers::start_isolated(&consul::ENGINE) else { return };
     consul.root_token = text(&consul.http(0, "PUT /v1/acl/bootstrap", &Value::Null)["SecretID"]);
     consul.http(0, "PUT /v1/acl/policy", &json!({"Name": "watch", "Rules": policy("Consul")}));
     consul.token = text(&consul.http(0, "PUT /v1/acl/token", &json!({"Policies": [{"Name": "watch"}]}))["SecretID"]);

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use raft_tui::engine::kind::EngineKind;
+use raft_tui::engine::{EngineDescriptor, nats};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -21,8 +21,8 @@ const PEER_PORT: u16 = 24_201;
 const CLIENT_OR_GOSSIP_PORT: u16 = 24_202;
 
 /// Returns the server binary that `tests/servers.sh` fetched. Skips the test if it is missing.
-pub fn program(engine: EngineKind) -> Option<PathBuf> {
-    let name = engine.name();
+pub fn program(engine: &'static EngineDescriptor) -> Option<PathBuf> {
+    let name = engine.scheme;
     require_server(name, &name.replace("nats", "nats-server"))
 }
 
@@ -46,7 +46,7 @@ fn is_isolated() -> bool {
 }
 
 pub struct Servers {
-    pub engine: EngineKind,
+    pub engine: &'static EngineDescriptor,
     subnet: String,
     members: Vec<Option<Owned>>,
     /// The token for API requests that the test sends directly.
@@ -57,7 +57,7 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub fn start(engine: EngineKind) -> Option<Self> {
+    pub fn start(engine: &'static EngineDescriptor) -> Option<Self> {
         static CLUSTERS: AtomicU32 = AtomicU32::new(0);
         let program = program(engine)?;
         let subnet = format!("127.{}.{}", 64 + std::process::id() % 190, CLUSTERS.fetch_add(1, Ordering::Relaxed));
@@ -82,14 +82,14 @@ impl Servers {
 
     /// Starts the servers in a private network. Returns `None` if the test was skipped, or has
     /// already passed in a child process inside that network.
-    pub fn start_isolated(engine: EngineKind) -> Option<Self> {
+    pub fn start_isolated(engine: &'static EngineDescriptor) -> Option<Self> {
         program(engine)?;
         is_isolated().then(|| Self::start(engine)).flatten()
     }
 
     /// Starts NATS with the streams ORDERS and EVENTS, and the consumer ORDERS/billing.
     pub fn nats() -> Option<Self> {
-        let nats = Self::start(EngineKind::Nats)?;
+        let nats = Self::start(&nats::ENGINE)?;
         for name in ["ORDERS", "EVENTS"] {
             nats.request(&format!("STREAM.CREATE.{name}"), &json!({"name": name, "num_replicas": 3}));
         }
@@ -106,8 +106,8 @@ impl Servers {
         let host = self.host(member);
         let at = |port| format!("{host}:{port}");
         let all = |scheme, port| [0, 1, 2].map(|peer| format!("{scheme}{}:{port}", self.host(peer)));
-        match self.engine {
-            EngineKind::Nats => (
+        match self.engine.scheme {
+            "nats" => (
                 "-c",
                 json!({
                     "server_name": name, "listen": at(CLIENT_OR_GOSSIP_PORT), "http": at(API_PORT), "jetstream": {"store_dir": data},
@@ -115,7 +115,7 @@ impl Servers {
                     "accounts": {"$SYS": {"users": [{"user": "admin", "password": "secret"}]}},
                 }),
             ),
-            EngineKind::Vault => (
+            "vault" => (
                 "server -config",
                 json!({
                     "disable_mlock": true, "api_addr": all("http://", API_PORT)[member],
@@ -123,7 +123,7 @@ impl Servers {
                     "listener": {"tcp": {"address": at(API_PORT), "tls_disable": true}},
                 }),
             ),
-            EngineKind::Nomad => (
+            "nomad" => (
                 "agent -config",
                 json!({
                     "name": name, "data_dir": data, "bind_addr": host, "disable_update_check": true, "acl": {"enabled": true},
@@ -134,7 +134,7 @@ impl Servers {
                     "consul": {"auto_advertise": false, "server_auto_join": false, "client_auto_join": false},
                 }),
             ),
-            EngineKind::Consul => (
+            "consul" => (
                 "agent -config-file",
                 json!({
                     "node_name": name, "data_dir": data, "bind_addr": host, "client_addr": host, "disable_update_check": true,
@@ -143,7 +143,7 @@ impl Servers {
                     "primary_datacenter": "dc1", "acl": {"enabled": true, "default_policy": "deny"},
                 }),
             ),
-            EngineKind::Etcd => panic!("use `Etcd`"),
+            other => panic!("no test configuration for {other}"),
         }
     }
 
@@ -156,7 +156,7 @@ impl Servers {
     }
 
     pub fn endpoints(&self) -> String {
-        format!("{}://{}", self.engine.name(), self.addresses().join(","))
+        format!("{}://{}", self.engine.scheme, self.addresses().join(","))
     }
 
     pub fn kill(&mut self, member: usize) {
@@ -172,7 +172,7 @@ impl Servers {
     /// Repeats a call such as `GET /v1/agent/self` until it succeeds.
     pub fn http(&self, member: usize, call: &str, body: &Value) -> Value {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        let token = format!("X-{}-Token: {}", self.engine.name(), self.root_token);
+        let token = format!("X-{}-Token: {}", self.engine.scheme, self.root_token);
         let request = format!("{call} HTTP/1.0\r\n{token}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         retry(|| {
             let mut reply = String::new();
@@ -200,7 +200,7 @@ impl Servers {
     }
 
     pub fn run(&self, line: &str) -> Ran {
-        let environment = [("RAFT_TUI_ENDPOINTS", &*self.endpoints()), (self.engine.variables().token, &self.token)];
+        let environment = [("RAFT_TUI_ENDPOINTS", &*self.endpoints()), (self.engine.variables.token, &self.token)];
         run_with(&line.split(' ').collect::<Vec<_>>(), &environment)
     }
 

@@ -9,7 +9,7 @@ use super::super::api::Api;
 use super::super::calls::Cluster;
 use super::super::messages::{Member, MemberListResponse};
 use super::{EtcdError, READ_TIMEOUT};
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::engine::polled::track::cluster_name;
 
 /// How many connections are made to each endpoint, to find out whether it is a load balancer.

@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-use serde::Serialize;
-
 use super::super::commands::{LONG_TIMEOUT, etcdctl};
 use super::super::messages::Member;
 use super::survey::{EtcdMajority, Survey, Surveyed};
@@ -31,16 +29,15 @@ pub(super) enum Step {
     CheckStoredMembers(u64),
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub struct PlannedStep {
     pub text: String,
     /// The equivalent command.
     pub etcdctl: String,
-    #[serde(skip)]
     pub(super) step: Step,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub struct EtcdPlan {
     pub cluster: String,
     pub steps: Vec<PlannedStep>,
@@ -48,7 +45,6 @@ pub struct EtcdPlan {
     pub after: EtcdMajority,
     pub notes: Vec<String>,
     /// A risk that the user must accept with `--yes`.
-    #[serde(skip)]
     pub risk: Option<&'static str>,
 }
 

@@ -13,7 +13,7 @@ use super::super::api::Api;
 use super::super::bolt;
 use super::super::messages::SnapshotResponse;
 use super::EtcdError;
-use crate::util::units::counted;
+pub use crate::engine::plan::BackupContents;
 
 /// The timeout for each chunk of the snapshot stream.
 const PIECE_WITHIN: Duration = Duration::from_secs(30);
@@ -55,19 +55,6 @@ pub(super) async fn download(api: &Api, file: &mut impl Write) -> Result<u64, Et
     checksum
         .verify()
         .ok_or_else(|| EtcdError::Failed("the snapshot does not match its checksum, and was discarded".into()))
-}
-
-/// What a restore of a backup would contain.
-#[derive(Clone, Copy, Debug, serde::Serialize)]
-pub struct BackupContents {
-    pub revision: u64,
-    pub keys: usize,
-}
-
-impl std::fmt::Display for BackupContents {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "revision {}, {}", self.revision, counted(self.keys, "key", "keys"))
-    }
 }
 
 /// Finds the latest revision and counts the live keys in a snapshot. The bucket `key` maps each

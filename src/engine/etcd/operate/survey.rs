@@ -10,6 +10,7 @@ use super::super::messages::{KeyRange, Member, MemberListResponse, StatusRespons
 use super::endpoints::Endpoints;
 use super::{EtcdError, READ_TIMEOUT};
 use crate::check::revisions::RevisionSample;
+pub use crate::engine::plan::Majority as EtcdMajority;
 use crate::engine::polled::{directory, track};
 use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
@@ -274,18 +275,5 @@ impl Survey {
             healthy: self.members.iter().filter(|it| it.is_healthy_voter()).count(),
             needed: voters / 2 + 1,
         }
-    }
-}
-
-#[derive(Clone, Copy, Debug, serde::Serialize)]
-pub struct EtcdMajority {
-    pub voters: usize,
-    pub healthy: usize,
-    pub needed: usize,
-}
-
-impl std::fmt::Display for EtcdMajority {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} of {} voters healthy, {} needed for a majority", self.healthy, self.voters, self.needed)
     }
 }

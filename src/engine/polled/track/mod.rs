@@ -12,7 +12,7 @@ use super::counters::Counters;
 use super::directory::{Directory, LeaderCommit};
 use super::reading::{ListedMember, RaftPosition, SourceError, SourceReading};
 use crate::check::revisions::RevisionSample;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::{Cause, ConnectFailure};
 use crate::raft::{Epoch, NodeId, Role};
 use crate::util::text::{clip, safe};

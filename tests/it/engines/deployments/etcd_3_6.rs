@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use prost::encoding::{bytes, string, uint64};
-use raft_tui::engine::kind::{Credentials, EngineKind, EngineOptions};
 use raft_tui::engine::polled::http::{Interceptor, PendingCall, Reply};
 use raft_tui::engine::polled::reading::SourceError;
+use raft_tui::engine::{Credentials, EngineOptions, etcd};
 use raft_tui::model::ConnectFailure;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -136,7 +136,7 @@ async fn recorded_situations_are_diagnosed() {
         ("follower-down", 1, "m2 does not respond"),
         ("quorum-lost", 2, "m2 m3 do not respond"),
     ] {
-        let diagnosis = diagnose(EngineKind::Etcd, Members::load(situation).options(), 3).await;
+        let diagnosis = diagnose(&etcd::ENGINE, Members::load(situation).options(), 3).await;
         assert!(diagnosis.exit == exit && diagnosis.why.contains(finding), "{diagnosis}");
         assert!(diagnosis.check.contains(";2147483648") && !diagnosis.check.contains("unexpected"), "{diagnosis}");
     }
@@ -146,6 +146,6 @@ async fn recorded_situations_are_diagnosed() {
 async fn a_learner_that_refuses_the_login_does_not_turn_it_off() {
     let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
     let credentials = Some(Credentials { user: "root".into(), password: "secret".into(), password_file: None });
-    let diagnosis = diagnose(EngineKind::Etcd, EngineOptions { credentials, ..members.options() }, 3).await;
+    let diagnosis = diagnose(&etcd::ENGINE, EngineOptions { credentials, ..members.options() }, 3).await;
     assert!(diagnosis.exit == 0 && !diagnosis.check.contains("is missing"), "{diagnosis}");
 }

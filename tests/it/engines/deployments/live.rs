@@ -11,7 +11,7 @@ use clap::Parser;
 use raft_tui::cli::engine_args;
 use raft_tui::cli::headless::Endpoints;
 use raft_tui::cli::target::Environment;
-use raft_tui::engine::kind::EngineOptions;
+use raft_tui::engine::EngineOptions;
 use raft_tui::util::sync::lock;
 
 use super::replies::{self, Replies, Settings, Tape};
@@ -136,7 +136,7 @@ fn run_row(row: &Row) {
 /// Returns the command that reruns the current test for one row, or `None` if the server is not
 /// installed.
 fn child(row: &Row) -> Option<Command> {
-    let engine = row.engine.name();
+    let engine = row.engine.scheme;
     let release = env::var("SERVER").unwrap_or_else(|_| engine.replace("etcd", "etcd-3.5"));
     let programs = [require_server(&release, &engine.replace("nats", "nats-server"))?, PROGRAM.into()];
     let [server, console] = programs.map(|program| program.with_file_name("").display().to_string());

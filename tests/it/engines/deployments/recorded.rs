@@ -1,7 +1,7 @@
 //! Checks every row against its recorded replies, without servers.
 
 use raft_tui::engine::attach;
-use raft_tui::engine::kind::EngineKind;
+use raft_tui::engine::{EngineDescriptor, consul, etcd, nats, nomad, vault};
 use raft_tui::insight;
 use raft_tui::recording::{Record, SessionRecorder};
 use raft_tui::session::handle::SessionHandle;
@@ -10,7 +10,7 @@ use super::replies::Replies;
 use super::table::{Diagnosis, Row, rows};
 use crate::support::wait::until_async;
 
-fn check_rows(engine: EngineKind) {
+fn check_rows(engine: &'static EngineDescriptor) {
     let check = |row: &Row| {
         let replies = Replies::load(row)?;
         let diagnosis = replies.replay(engine);
@@ -27,27 +27,27 @@ fn check_rows(engine: EngineKind) {
 
 #[test]
 fn etcd_rows_are_diagnosed() {
-    check_rows(EngineKind::Etcd);
+    check_rows(&etcd::ENGINE);
 }
 
 #[test]
 fn nats_rows_are_diagnosed() {
-    check_rows(EngineKind::Nats);
+    check_rows(&nats::ENGINE);
 }
 
 #[test]
 fn vault_rows_are_diagnosed() {
-    check_rows(EngineKind::Vault);
+    check_rows(&vault::ENGINE);
 }
 
 #[test]
 fn nomad_rows_are_diagnosed() {
-    check_rows(EngineKind::Nomad);
+    check_rows(&nomad::ENGINE);
 }
 
 #[test]
 fn consul_rows_are_diagnosed() {
-    check_rows(EngineKind::Consul);
+    check_rows(&consul::ENGINE);
 }
 
 #[test]

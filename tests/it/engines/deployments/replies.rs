@@ -9,11 +9,11 @@ use hyper::header::HeaderName;
 use raft_tui::cli::headless::check::{self, CheckArguments};
 use raft_tui::cli::headless::why::{self, WhyArguments};
 use raft_tui::engine::attach;
-use raft_tui::engine::kind::{Credentials, EngineKind, EngineOptions};
 use raft_tui::engine::polled::certificate::CertificateStatus;
 use raft_tui::engine::polled::http::{Interceptor, PendingCall, Reply};
 use raft_tui::engine::polled::reading::SourceError;
 use raft_tui::engine::polled::tls::ClientTls;
+use raft_tui::engine::{Credentials, EngineDescriptor, EngineOptions};
 use raft_tui::model::ConnectFailure;
 use raft_tui::session::handle::SessionHandle;
 use raft_tui::util::codec::{base64, from_base64};
@@ -167,7 +167,7 @@ impl Interceptor for Tape {
 }
 
 /// Runs `check` and `why` on one session in this process.
-pub async fn diagnose(engine: EngineKind, options: EngineOptions, members: u64) -> Diagnosis {
+pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions, members: u64) -> Diagnosis {
     // Run one session at a time, because member names are global to the process.
     static ONE_SESSION: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let _turn = ONE_SESSION.lock().await;
@@ -210,7 +210,7 @@ impl Replies {
     }
 
     #[tokio::main(flavor = "current_thread", start_paused = true)]
-    pub async fn replay(&self, engine: EngineKind) -> Diagnosis {
+    pub async fn replay(&self, engine: &'static EngineDescriptor) -> Diagnosis {
         diagnose(engine, self.options(), self.members).await
     }
 

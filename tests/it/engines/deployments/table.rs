@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use raft_tui::engine::kind::EngineKind;
+use raft_tui::engine::{EngineDescriptor, consul, etcd, nats, nomad, vault};
 use serde::Deserialize;
 
 pub const TABLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployments");
@@ -43,7 +43,7 @@ pub struct Situation {
 pub struct Row {
     /// `ENGINE/DEPLOYMENT/SITUATION`.
     pub name: String,
-    pub engine: EngineKind,
+    pub engine: &'static EngineDescriptor,
     pub situation: Situation,
 }
 
@@ -62,12 +62,12 @@ impl std::fmt::Display for Diagnosis {
 
 pub fn rows() -> Vec<Row> {
     let mut rows = Vec::new();
-    for engine in EngineKind::ALL {
-        let text = std::fs::read_to_string(format!("{TABLES}/{}.toml", engine.name())).expect("the table should exist");
+    for engine in [&etcd::ENGINE, &nats::ENGINE, &vault::ENGINE, &nomad::ENGINE, &consul::ENGINE] {
+        let text = std::fs::read_to_string(format!("{TABLES}/{}.toml", engine.scheme)).expect("the table should exist");
         let table: BTreeMap<String, Situation> = toml::from_str(&text).expect("the table should be valid");
         for (name, situation) in table {
             let row = |deployment| Row {
-                name: format!("{}/{deployment}/{name}", engine.name()),
+                name: format!("{}/{deployment}/{name}", engine.scheme),
                 engine,
                 situation: situation.clone(),
             };

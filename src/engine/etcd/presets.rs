@@ -1,14 +1,50 @@
-//! Finds the addresses of the other members in the files of a local member that may be down.
+//! The presets for the etcd of Kubernetes distributions.
+//!
+//! A preset connects to the local member, and finds the other members in its files if it is down.
 
 use std::fs::{self, File};
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Deserialize;
 
 use super::bolt;
-use crate::engine::kind::EngineKind;
+use crate::engine::Preset;
 use crate::model::observation::MEMBERS_MAX;
 use crate::transport::address::{self, Purpose};
+
+const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
+
+/// The loopback port on which both distributions serve metrics, even without a majority.
+const METRICS_PORT: u16 = 2381;
+
+pub(super) const KUBEADM: Preset = Preset {
+    name: "kubeadm",
+    endpoint: ENDPOINT,
+    tls_dir: "/etc/kubernetes/pki/etcd",
+    tls_files: ["ca.crt", "healthcheck-client.crt", "healthcheck-client.key"],
+    http_port: None,
+    metrics_port: Some(METRICS_PORT),
+    election_timeout: None,
+    fallback_addresses: || {
+        client_addresses(Path::new("/var/lib/etcd/member/snap/db"), Path::new("/etc/kubernetes/manifests/etcd.yaml"))
+    },
+};
+
+pub(super) const K3S: Preset = Preset {
+    name: "k3s",
+    endpoint: ENDPOINT,
+    tls_dir: "/var/lib/rancher/k3s/server/tls/etcd",
+    tls_files: ["server-ca.crt", "client.crt", "client.key"],
+    http_port: Some(2382),
+    metrics_port: Some(METRICS_PORT),
+    // k3s embeds etcd, so the election timeout cannot be read from a command line.
+    election_timeout: Some(Duration::from_secs(5)),
+    fallback_addresses: || {
+        let dir = Path::new("/var/lib/rancher/k3s/server/db/etcd");
+        client_addresses(&dir.join("member/snap/db"), &dir.join("config"))
+    },
+};
 
 #[derive(Deserialize)]
 struct StoredMember {
@@ -36,14 +72,13 @@ fn from_settings(settings: &str) -> Vec<String> {
 
 /// Returns each member's host with the default client port. The settings file is only a fallback
 /// for the database, because it lacks members that were added later.
-#[must_use]
-pub fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
+fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
     let mut peer_urls = from_database(database);
     if peer_urls.is_empty() {
         peer_urls = from_settings(&fs::read_to_string(settings).unwrap_or_default());
     }
     let hosts = peer_urls.iter().filter_map(|url| Some(url.split_once("://")?.1.rsplit_once(':')?.0));
-    let addresses = hosts.map(|host| format!("{host}:{}", EngineKind::Etcd.default_port()));
+    let addresses = hosts.map(|host| format!("{host}:{}", super::ENGINE.default_port));
     addresses.filter(|address| address::check(address, Purpose::Connect).is_ok()).take(MEMBERS_MAX).collect()
 }
 

@@ -1,34 +1,14 @@
-//! The engines that an address can name, and the options that they share.
+//! The connection settings that all engines share.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::nomad::{CONSUL, NOMAD};
 use super::polled::http::Interceptor;
 use super::polled::tls::ClientTls;
-use super::{AttachSpec, ForeignEngine};
 use crate::model::Access;
 use crate::raft::NodeId;
-use crate::transport::net::Tcp;
 use crate::util::text::{absolute_shell_path, shell_word};
-
-/// The engines that an address can name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EngineKind {
-    Etcd,
-    Nats,
-    Vault,
-    Nomad,
-    Consul,
-}
-
-/// The start of an address, such as `etcd+tls://`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Scheme {
-    pub engine: EngineKind,
-    pub tls: bool,
-}
 
 /// The names of the environment variables that an engine's client reads. Unused names are empty.
 #[derive(Clone, Copy, Debug)]
@@ -73,89 +53,6 @@ impl ClientVariables {
             words.extend(tls.server_name.iter().map(|name| format!("{}={}", self.server_name, shell_word(name))));
         }
         format!("{} {command}", words.join(" "))
-    }
-}
-
-impl EngineKind {
-    pub const ALL: [Self; 5] = [Self::Etcd, Self::Nats, Self::Vault, Self::Nomad, Self::Consul];
-
-    /// Whether the console never changes anything in such a cluster.
-    #[must_use]
-    pub const fn is_read_only(self) -> bool {
-        matches!(self, Self::Vault | Self::Nomad | Self::Consul)
-    }
-
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Etcd => "etcd",
-            Self::Nats => "nats",
-            Self::Vault => "vault",
-            Self::Nomad => "nomad",
-            Self::Consul => "consul",
-        }
-    }
-
-    #[must_use]
-    pub const fn default_port(self) -> u16 {
-        match self {
-            Self::Etcd => 2379,
-            Self::Nats => 8222,
-            Self::Vault => 8200,
-            Self::Nomad => 4646,
-            Self::Consul => 8500,
-        }
-    }
-
-    #[must_use]
-    pub const fn variables(self) -> ClientVariables {
-        match self {
-            Self::Etcd => super::etcd::VARIABLES,
-            Self::Nats => super::nats::VARIABLES,
-            Self::Vault => super::vault::VARIABLES,
-            Self::Nomad => NOMAD.variables,
-            Self::Consul => CONSUL.variables,
-        }
-    }
-
-    /// How to attach to the cluster that `options` describe.
-    #[must_use]
-    pub fn attach_spec(self, options: EngineOptions) -> AttachSpec {
-        let defaults = AttachSpec::new(Arc::new(Tcp), options.addresses.clone());
-        AttachSpec {
-            access: options.access.unwrap_or(Access::Viewer),
-            fallback_addresses: options.fallback_addresses.clone(),
-            engine: Some(self.with(options)),
-            ..defaults
-        }
-    }
-
-    /// The engine, ready to watch the cluster that `options` describe.
-    #[must_use]
-    pub fn with(self, options: EngineOptions) -> ForeignEngine {
-        match self {
-            Self::Etcd => super::etcd::engine(options),
-            Self::Nats => super::nats::engine(options),
-            Self::Vault => super::vault::engine(options),
-            Self::Nomad => super::nomad::engine(&NOMAD, options),
-            Self::Consul => super::nomad::engine(&CONSUL, options),
-        }
-    }
-}
-
-impl Scheme {
-    /// Reads what stands before `://`.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let text = text.to_ascii_lowercase();
-        let (name, tls) = text.strip_suffix("+tls").map_or((text.as_str(), false), |name| (name, true));
-        EngineKind::ALL.into_iter().find(|engine| engine.name() == name).map(|engine| Self { engine, tls })
-    }
-}
-
-impl std::fmt::Display for Scheme {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}{}://", self.engine.name(), if self.tls { "+tls" } else { "" })
     }
 }
 

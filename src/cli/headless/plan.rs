@@ -1,0 +1,214 @@
+//! Runs operations that an engine provides as a plan, for `ctl`, `snapshot save` and
+//! `upgrade-check`.
+//!
+//! The plan is printed first. Its steps run only if the command line has all required confirmations.
+
+use std::io::Write;
+
+use anyhow::Context as _;
+use clap::Args;
+use serde::Serialize;
+
+use super::{AFTER_SIGNAL, Endpoints, Output, OutputArguments};
+use crate::cli::contexts::TargetError;
+use crate::cli::errors::{NotAllowed, NotReached, with_causes};
+use crate::cli::shutdown::end_of_signals;
+use crate::cli::target::{ClusterTarget, TokenChoice};
+use crate::cli::{Exit, engine_args};
+use crate::engine::EngineDescriptor;
+use crate::engine::plan::{Effect, Plan, PlanError, PlanRequest, PlannedOperation, Planner, StepOutcome};
+use crate::model::Access;
+use crate::util::text::sanitize_str;
+
+pub const UPGRADE_EXAMPLE: &str = "Examples:
+  raft-tui upgrade-check --endpoints etcd://10.0.0.1:2379 --dry-run
+  raft-tui upgrade-check --preset kubeadm --access operator --arm 'before 3.6'
+
+Exit codes: 0 the stored membership is correct; 1 it is not; 77 not allowed.";
+
+/// The flags for plans that only read from the cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub struct PlanArguments {
+    /// etcd: confirm the operation, with a reason to print in the plan
+    #[arg(long, value_name = "REASON")]
+    pub arm: Option<String>,
+
+    /// etcd: print the plan without running it
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct UpgradeCheckArguments {
+    #[command(flatten)]
+    pub plan: PlanArguments,
+    #[command(flatten)]
+    pub output: OutputArguments,
+    #[command(flatten)]
+    pub endpoints: Endpoints,
+}
+
+/// The flags with which the user allows a plan to run.
+#[derive(Clone, Copy)]
+pub(super) struct Approval<'a> {
+    pub(super) dry_run: bool,
+    pub(super) arm: Option<&'a str>,
+    pub(super) yes: bool,
+    pub(super) confirm: Option<&'a str>,
+}
+
+impl PlanArguments {
+    pub(super) fn approval(&self) -> Approval<'_> {
+        Approval { dry_run: self.dry_run, arm: self.arm.as_deref(), yes: false, confirm: None }
+    }
+}
+
+impl Approval<'_> {
+    /// Fails with a list of all flags that the plan still needs.
+    fn check(&self, plan: &Plan, target: &ClusterTarget) -> Result<(), NotAllowed> {
+        let needs_name = match plan.effect {
+            Effect::ReadsOnly => false,
+            Effect::ChangesCluster => target.cluster.production,
+            Effect::DeletesData => true,
+        };
+        let confirm = format!("--confirm {}", plan.cluster);
+        let flags = [
+            ("--access operator", target.engine_access(TokenChoice::For(Access::Operator)).is_ok()),
+            ("--arm REASON", self.arm.is_some()),
+            ("--yes", self.yes || plan.risk.is_none()),
+            (&confirm, !needs_name || self.confirm == Some(plan.cluster.as_str())),
+        ];
+        let missing: Vec<_> = flags.into_iter().filter(|(_, is_given)| !is_given).map(|(flag, _)| flag).collect();
+        if missing.is_empty() {
+            Ok(())
+        } else {
+            Err(NotAllowed(format!("nothing was done: add {} to run this plan", missing.join(" "))))
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    version: u32,
+    ok: bool,
+    dry_run: bool,
+    reason: Option<&'a str>,
+    #[serde(flatten)]
+    plan: &'a Plan,
+    results: &'a [StepOutcome],
+}
+
+/// Returns the planner of the target's engine. Invalid settings give `None`, and are reported when
+/// the command connects.
+pub(super) fn planner(endpoints: &Endpoints) -> Option<Planner> {
+    endpoints.find().ok()?.engine()?.planner
+}
+
+/// Returns the operation for a request that can only run as a plan.
+pub(super) fn require(endpoints: &Endpoints, request: PlanRequest) -> anyhow::Result<Box<dyn PlannedOperation>> {
+    let planner = endpoints.find()?.engine().and_then(|engine| engine.planner).ok_or_else(unsupported)?;
+    Ok(planner(request)?.ok_or_else(unsupported)?)
+}
+
+/// Lists the engines that have a planner, for error messages.
+pub(super) fn engine_names() -> String {
+    EngineDescriptor::matching(|engine| engine.planner.is_some())
+        .map(|engine| engine.name)
+        .collect::<Vec<_>>()
+        .join(" or ")
+}
+
+fn unsupported() -> TargetError {
+    let engines = EngineDescriptor::matching(|engine| engine.planner.is_some());
+    let schemes: Vec<_> = engines.map(|engine| format!("{0}:// or {0}+tls://", engine.scheme)).collect();
+    TargetError::Setting(format!(
+        "this command requires {}: start the address with {}",
+        engine_names(),
+        schemes.join(" or ")
+    ))
+}
+
+pub(super) async fn upgrade_check(arguments: &UpgradeCheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let UpgradeCheckArguments { plan, output, endpoints } = arguments;
+    let operation = require(endpoints, PlanRequest::UpgradeCheck)?;
+    run(&*operation, endpoints, plan.approval(), output.output, out).await
+}
+
+/// Plans an operation, and runs its steps until one fails. A dry run only prints the plan.
+pub(super) async fn run(
+    operation: &dyn PlannedOperation,
+    endpoints: &Endpoints,
+    approval: Approval<'_>,
+    output: Output,
+    out: &mut dyn Write,
+) -> anyhow::Result<Exit> {
+    let target = endpoints.find()?;
+    let (scheme, addresses) = engine_args::parse_endpoints(&target.cluster.endpoints)?.ok_or_else(unsupported)?;
+    let options = engine_args::options(&target.cluster, scheme, addresses)?;
+    let (mut plan, mut runner) = operation.plan(options).await.map_err(with_exit_code)?;
+    if target.cluster.production {
+        plan.notes.push("this cluster is in production".to_owned());
+    }
+    if output == Output::Table {
+        print(&plan, approval.arm, out)?;
+    }
+    if !approval.dry_run {
+        approval.check(&plan, &target)?;
+    }
+
+    let end = end_of_signals(AFTER_SIGNAL, Exit::Failed)?;
+    let step_count = if approval.dry_run { 0 } else { plan.steps.len() };
+    let mut results = Vec::new();
+    let mut failure = None;
+    for index in 0..step_count {
+        let result = tokio::select! {
+            result = runner.run_step(index) => result.map_err(with_exit_code),
+            () = end.came() => Err(anyhow::anyhow!("interrupted; the step may still take effect")),
+        };
+        match result.with_context(|| format!("stopped at step {} of {step_count}", index + 1)) {
+            Ok(outcome) => {
+                if output == Output::Table {
+                    writeln!(out, "{}/{step_count} {}", index + 1, outcome.text)?;
+                }
+                results.push(outcome);
+            }
+            Err(error) => {
+                results.push(StepOutcome { ok: false, text: with_causes(&error), backup: None });
+                failure = Some(error);
+                break;
+            }
+        }
+    }
+
+    let ok = results.iter().all(|outcome| outcome.ok);
+    let document =
+        Document { version: 1, ok, dry_run: approval.dry_run, reason: approval.arm, plan: &plan, results: &results };
+    match output {
+        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document)?)?,
+        Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document)?)?,
+        Output::Table => {
+            if let Some(advice) = plan.advice_on_finding.filter(|_| !ok && failure.is_none()) {
+                writeln!(out, "{advice}")?;
+            }
+        }
+    }
+    failure.map_or(Ok(if ok { Exit::Fine } else { Exit::Failed }), Err)
+}
+
+fn print(plan: &Plan, reason: Option<&str>, out: &mut dyn Write) -> std::io::Result<()> {
+    let reason = reason.map(|reason| format!(" ({})", sanitize_str(reason))).unwrap_or_default();
+    writeln!(out, "Plan for {}{reason}:{}", plan.cluster, if plan.steps.is_empty() { " nothing to do" } else { "" })?;
+    for (number, step) in (1..).zip(&plan.steps) {
+        writeln!(out, "  {number}. {}\n     {}", step.text, step.command)?;
+    }
+    writeln!(out, "Before: {}\nAfter:  {}", plan.before, plan.after)?;
+    plan.notes.iter().map(String::as_str).chain(plan.risk).try_for_each(|note| writeln!(out, "Note: {note}"))?;
+    out.flush()
+}
+
+fn with_exit_code(error: PlanError) -> anyhow::Error {
+    match error {
+        PlanError::Unreachable(message) => NotReached(message).into(),
+        PlanError::Other(_) => error.into(),
+    }
+}

@@ -1,0 +1,31 @@
+//! The read-only Consul engine, which shares its implementation with Nomad.
+
+use super::nomad::{Product, connect, procedures};
+use super::{ClientVariables, EngineDescriptor};
+
+pub static ENGINE: EngineDescriptor = EngineDescriptor {
+    advice: |options| procedures(&CONSUL, options),
+    variables: CONSUL.variables,
+    ..EngineDescriptor::new("consul", CONSUL.name, 8500, |options| connect(&CONSUL, options))
+};
+
+const CONSUL: Product = Product {
+    name: "Consul",
+    election_timeout_us: 5_000_000,
+    oldest_version: "1.7",
+    api_setting: "client_addr",
+    recovery_hint: "; the agent recovery token still works",
+    remove_peer: "consul operator raft remove-peer -id {id}",
+    peers_file: "raft/peers.json",
+    variables: ClientVariables {
+        endpoints: "CONSUL_HTTP_ADDR",
+        ca: "CONSUL_CACERT",
+        cert: "CONSUL_CLIENT_CERT",
+        key: "CONSUL_CLIENT_KEY",
+        server_name: "CONSUL_TLS_SERVER_NAME",
+        token: "CONSUL_HTTP_TOKEN",
+        token_file: "CONSUL_HTTP_TOKEN_FILE",
+        use_tls: "CONSUL_HTTP_SSL",
+        ..ClientVariables::NONE
+    },
+};

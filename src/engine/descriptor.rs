@@ -1,0 +1,197 @@
+//! [`EngineDescriptor`] holds everything that the rest of the program knows about an engine.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::local::LocalServer;
+use super::plan::Planner;
+use super::{AttachSpec, ClientVariables, ENGINES, EngineOptions, ForeignEngine};
+use crate::model::{Access, EngineInfo, Procedure};
+use crate::session::groups::SurveyGroups;
+use crate::session::member::Dial;
+use crate::transport::net::Tcp;
+
+/// The connection flags that every engine accepts.
+const COMMON_FLAGS: [&str; 5] = ["--tls-cert", "--tls-key", "--tls-server-name", "--election-timeout", "--no-discover"];
+
+type NewGroupReader = fn(&EngineOptions) -> Box<dyn SurveyGroups>;
+
+/// Describes one engine. Each engine's module defines a descriptor as `static ENGINE`.
+pub struct EngineDescriptor {
+    /// The lowercase name used in endpoints and in `--engine`.
+    pub scheme: &'static str,
+    /// The product name used in messages.
+    pub name: &'static str,
+    /// The port for endpoints that have none.
+    pub default_port: u16,
+    /// Starts watching a cluster. Must be called within a tokio runtime.
+    pub connect: fn(&EngineOptions) -> Dial,
+    /// Returns the repair instructions that `raft-tui why` suggests.
+    pub advice: fn(&EngineOptions) -> Vec<Procedure>,
+    pub variables: ClientVariables,
+    /// The connection flags that this engine accepts in addition to the common flags.
+    pub flags: &'static [&'static str],
+    pub presets: &'static [Preset],
+    /// Whether TLS falls back to the system's CA bundle if no CA is given.
+    pub trusts_system_cas: bool,
+    /// Whether a URL without a port in the endpoints variable means port 80 or 443, instead of
+    /// `default_port`.
+    pub urls_imply_http_port: bool,
+    /// Whether watching uses the token. If false, the token is read only with `--access`.
+    pub watching_needs_token: bool,
+    /// Creates a reader for all Raft groups, if a cluster has more than one.
+    pub groups: Option<NewGroupReader>,
+    /// Set if `--engine` can start a local cluster.
+    pub launcher: Option<LocalLauncher>,
+    /// Whether the console refuses all changes to this engine's clusters.
+    pub is_read_only: bool,
+    /// Set if the engine has operations that run as a plan of several steps.
+    pub planner: Option<Planner>,
+    /// Whether drills can run on an existing cluster, using hooks and `--key-prefix`.
+    pub supports_hook_drills: bool,
+}
+
+impl EngineDescriptor {
+    /// Describes a read-only engine without any optional features.
+    pub const fn new(
+        scheme: &'static str,
+        name: &'static str,
+        default_port: u16,
+        connect: fn(&EngineOptions) -> Dial,
+    ) -> Self {
+        Self {
+            scheme,
+            name,
+            default_port,
+            connect,
+            advice: |_| Vec::new(),
+            variables: ClientVariables::NONE,
+            flags: &[],
+            presets: &[],
+            trusts_system_cas: true,
+            urls_imply_http_port: true,
+            watching_needs_token: true,
+            groups: None,
+            launcher: None,
+            is_read_only: true,
+            planner: None,
+            supports_hook_drills: false,
+        }
+    }
+
+    /// Returns the registered engines that satisfy a predicate.
+    pub fn matching(predicate: impl Fn(&Self) -> bool) -> impl Iterator<Item = &'static Self> {
+        ENGINES.iter().copied().filter(move |engine| predicate(engine))
+    }
+
+    pub fn accepts_flag(&self, flag: &str) -> bool {
+        COMMON_FLAGS.contains(&flag) || self.flags.contains(&flag)
+    }
+
+    pub(super) fn info(&self, options: &EngineOptions) -> EngineInfo {
+        EngineInfo { name: self.name.to_owned(), procedures: (self.advice)(options) }
+    }
+
+    /// Binds the engine to the connection settings of one cluster.
+    pub fn configure(&self, options: EngineOptions) -> ForeignEngine {
+        let info = self.info(&options);
+        let groups = self.groups.map(|new_reader| -> Arc<dyn Fn() -> Box<dyn SurveyGroups> + Send + Sync> {
+            let options = options.clone();
+            Arc::new(move || new_reader(&options))
+        });
+        let connect = self.connect;
+        ForeignEngine { info, connect: Arc::new(move || connect(&options)), groups }
+    }
+
+    /// Returns the settings for attaching to a cluster of this engine.
+    pub fn attach_spec(&self, options: EngineOptions) -> AttachSpec {
+        let defaults = AttachSpec::new(Arc::new(Tcp), options.addresses.clone());
+        AttachSpec {
+            access: options.access.unwrap_or(Access::Viewer),
+            fallback_addresses: options.fallback_addresses.clone(),
+            engine: Some(self.configure(options)),
+            ..defaults
+        }
+    }
+}
+
+impl PartialEq for EngineDescriptor {
+    fn eq(&self, other: &Self) -> bool {
+        self.scheme == other.scheme
+    }
+}
+
+impl Eq for EngineDescriptor {}
+
+impl fmt::Debug for EngineDescriptor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.scheme)
+    }
+}
+
+/// Starts an engine's servers on this machine.
+#[derive(Clone, Copy)]
+pub struct LocalLauncher {
+    pub server: &'static dyn LocalServer,
+    /// The plural noun for the servers in messages, such as `etcd members`.
+    pub noun: &'static str,
+}
+
+impl fmt::Debug for LocalLauncher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.noun)
+    }
+}
+
+/// The connection settings of a well-known deployment, selected with `--preset`.
+#[derive(Debug)]
+pub struct Preset {
+    pub name: &'static str,
+    /// The address of the local member, including the scheme.
+    pub endpoint: &'static str,
+    pub tls_dir: &'static str,
+    /// The names of the CA, the client certificate and the client key in `tls_dir`.
+    pub tls_files: [&'static str; 3],
+    pub http_port: Option<u16>,
+    pub metrics_port: Option<u16>,
+    pub election_timeout: Option<Duration>,
+    /// Finds the addresses of the other members, for use while the local member is down.
+    pub fallback_addresses: fn() -> Vec<String>,
+}
+
+impl Preset {
+    /// Returns the presets of all engines.
+    pub fn all() -> impl Iterator<Item = &'static Self> {
+        ENGINES.iter().flat_map(|engine| engine.presets)
+    }
+
+    /// Returns the paths of the CA, the client certificate and the client key.
+    pub fn tls_paths(&self) -> [PathBuf; 3] {
+        self.tls_files.map(|file| Path::new(self.tls_dir).join(file))
+    }
+}
+
+/// The scheme of an endpoint, such as `etcd+tls://`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scheme {
+    pub engine: &'static EngineDescriptor,
+    pub tls: bool,
+}
+
+impl Scheme {
+    /// Parses the part of an endpoint before `://`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = text.to_ascii_lowercase();
+        let (name, tls) = text.strip_suffix("+tls").map_or((text.as_str(), false), |name| (name, true));
+        let engine = ENGINES.iter().find(|engine| engine.scheme == name)?;
+        Some(Self { engine, tls })
+    }
+}
+
+impl fmt::Display for Scheme {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}://", self.engine.scheme, if self.tls { "+tls" } else { "" })
+    }
+}

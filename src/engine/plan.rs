@@ -1,0 +1,125 @@
+//! The interface for operations that an engine runs as a plan of several steps.
+//!
+//! Planning only reads from the cluster. The caller shows the [`Plan`], checks that the user has
+//! allowed it, and then runs the steps in order.
+
+use std::path::PathBuf;
+
+use serde::{Serialize, Serializer};
+
+use super::EngineOptions;
+use crate::model::grammar::GrammarError;
+use crate::transport::net::BoxFuture;
+use crate::util::units::counted;
+
+/// Turns a request into an operation, without connecting. Returns `None` if the engine has no plan
+/// for the request.
+pub type Planner = fn(PlanRequest) -> Result<Option<Box<dyn PlannedOperation>>, GrammarError>;
+
+#[derive(Debug)]
+pub enum PlanRequest {
+    /// The text of a `raft-tui ctl` operation.
+    Ctl(String),
+    SaveSnapshot {
+        file: PathBuf,
+        overwrite: bool,
+    },
+    UpgradeCheck,
+}
+
+pub type PlanResult = Result<(Plan, Box<dyn StepRunner>), PlanError>;
+
+pub trait PlannedOperation {
+    /// Inspects the cluster, and returns a plan and the runner for its steps.
+    fn plan(&self, options: EngineOptions) -> BoxFuture<'_, PlanResult>;
+}
+
+pub trait StepRunner: Send {
+    /// Runs the step at `index` in the plan. Fails if the cluster has changed unexpectedly.
+    fn run_step(&mut self, index: usize) -> BoxFuture<'_, Result<StepOutcome, PlanError>>;
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum PlanError {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error(transparent)]
+    Other(Box<dyn std::error::Error + Send + Sync>),
+}
+
+#[derive(Debug, Serialize)]
+pub struct Plan {
+    /// The cluster name, which `--confirm` must match.
+    pub cluster: String,
+    pub steps: Vec<StepDescription>,
+    pub before: Majority,
+    pub after: Majority,
+    pub notes: Vec<String>,
+    #[serde(skip)]
+    pub effect: Effect,
+    /// A risk that the user must accept with `--yes`.
+    #[serde(skip)]
+    pub risk: Option<&'static str>,
+    /// The advice to print if all steps run, but one of them finds a problem.
+    #[serde(skip)]
+    pub advice_on_finding: Option<&'static str>,
+}
+
+/// The effect of a plan on the cluster, which determines whether it needs `--confirm`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    ReadsOnly,
+    ChangesCluster,
+    DeletesData,
+}
+
+#[derive(Debug)]
+pub struct StepDescription {
+    pub text: String,
+    /// The name of the engine's command-line tool, which is the JSON key of `command`.
+    pub tool: &'static str,
+    /// A shell command that has the same effect as the step.
+    pub command: String,
+}
+
+impl Serialize for StepDescription {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map([("text", &self.text), (self.tool, &self.command)])
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub struct StepOutcome {
+    /// False if the step failed or found a problem.
+    pub ok: bool,
+    pub text: String,
+    #[serde(flatten)]
+    pub backup: Option<BackupContents>,
+}
+
+/// A summary of the data in a backup.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct BackupContents {
+    pub revision: u64,
+    pub keys: usize,
+}
+
+impl std::fmt::Display for BackupContents {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "revision {}, {}", self.revision, counted(self.keys, "key", "keys"))
+    }
+}
+
+/// The number of voters in total, that are healthy, and that a majority needs.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Majority {
+    pub voters: usize,
+    pub healthy: usize,
+    pub needed: usize,
+}
+
+impl std::fmt::Display for Majority {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} of {} voters healthy, {} needed for a majority", self.healthy, self.voters, self.needed)
+    }
+}
