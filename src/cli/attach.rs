@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::Exit;
 use super::contexts::{Settings, TargetError};
-use super::run::ShowArguments;
+use super::frontend::ShowArguments;
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
@@ -113,7 +113,7 @@ impl AttachArguments {
         loop {
             let mut attachment = options.attachment.clone();
             options.groups = spec.groups().map(crate::session::groups::follow);
-            let (reason, exit) = super::run::show(options, attached.0, attached.1).await?;
+            let (reason, exit) = super::frontend::show(options, attached.0, attached.1).await?;
             let (name, next) = match reason {
                 ExitReason::SwitchContext(index) => {
                     // Credentials from the command line belong to the first cluster.
@@ -123,7 +123,8 @@ impl AttachArguments {
                 }
                 ExitReason::OpenGroup(name) => {
                     let mut next = found.clone();
-                    (next.cluster.group, next.cluster.production) = (Some(name.clone()), attachment.is_production);
+                    next.cluster.group = Some(name.clone());
+                    next.cluster.production = attachment.is_production;
                     (crate::util::text::safe(&name), Ok(next))
                 }
                 _ => return Ok(exit),
@@ -132,7 +133,8 @@ impl AttachArguments {
             crate::util::labels::clear();
             attached = match self.open(next).await {
                 Ok((next_found, next_spec, attached)) => {
-                    (found, spec) = (next_found, next_spec);
+                    found = next_found;
+                    spec = next_spec;
                     attachment = Attachment {
                         arguments: found.arguments(),
                         is_production: found.cluster.production,

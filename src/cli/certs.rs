@@ -44,7 +44,7 @@ pub struct CertsArguments {
     pub nodes: u64,
 
     /// Add certificates for these nodes, signed by the CA in the directory: 4,5
-    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = super::config::node_id, conflicts_with_all = ["nodes", "renew"])]
+    #[arg(long, value_name = "NODES", value_delimiter = ',', value_parser = super::parse::node_id, conflicts_with_all = ["nodes", "renew"])]
     pub add: Vec<NodeId>,
 
     /// Renew all certificates in the directory, keeping the keys

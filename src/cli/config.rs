@@ -1,35 +1,106 @@
-//! Parsers for values that appear both in flags and in settings files.
+//! `raft-tui config`: prints the dashboard's settings, and checks every kind of settings file.
 
-use std::path::Path;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 
-use super::errors::ConfigError;
-use crate::raft::NodeId;
-use crate::transport::address::{self, Purpose};
-use crate::util::input;
-use crate::util::text::sanitize_str;
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
 
-/// Parses a node ID, written as `n2` or `2`.
-pub fn node_id(text: &str) -> Result<NodeId, String> {
-    let text = text.trim();
-    let digits = text.strip_prefix(['n', 'N']).unwrap_or(text);
-    match digits.parse::<u64>() {
-        Ok(number) if number > 0 && digits.bytes().all(|byte| byte.is_ascii_digit()) => Ok(NodeId(number)),
-        _ => Err(format!("`{}` is not a node: write n1 or 1, counting from 1", sanitize_str(text))),
+use super::contexts::Settings;
+use super::errors::{ConfigError, with_causes};
+use super::parse::text_of;
+use super::preferences::{self, Preferences};
+use super::target::{ClusterTarget, TokenChoice, check_cluster, listed};
+use super::{Exit, node};
+
+/// The examples at the end of `--help`.
+pub const EXAMPLE: &str = "Examples:
+  raft-tui config show > config.toml
+  raft-tui config check config.toml
+  raft-tui config check
+
+Exit codes: 0 the files are valid; 78 a file is invalid or cannot be read.";
+
+#[derive(Clone, Debug, Args)]
+pub struct ConfigArguments {
+    #[command(subcommand)]
+    action: ConfigAction,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ConfigAction {
+    /// Print a config.toml template with all dashboard settings
+    Show,
+    /// Check settings, key bindings, contexts or a node.toml
+    Check {
+        /// File to check [default: config.toml, keys.toml and contexts.toml in ~/.config/raft-tui]
+        #[arg(value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
+}
+
+/// Checks that the tokens and certificates of every context can be read, without connecting.
+fn check_contexts(path: &Path) -> anyhow::Result<()> {
+    let settings = Settings::load(path)?;
+    for name in settings.current.iter().chain(settings.contexts.keys()) {
+        let check = || {
+            let mut cluster = settings.get(name, path)?.resolved(path);
+            cluster.endpoints = listed(cluster.endpoints.iter().map(String::as_str));
+            anyhow::ensure!(!cluster.endpoints.is_empty(), "no endpoints are set");
+            check_cluster(&cluster)?;
+            ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
+        };
+        if let Err(error) = check() {
+            let header = format!("[contexts.{name}]");
+            let line = text_of(path)?.lines().position(|line| line.trim().starts_with(&header)).unwrap_or(0) + 1;
+            let why = format!("context `{name}`: {}", with_causes(&error));
+            return Err(ConfigError::Line { path: path.to_owned(), line, why }.into());
+        }
     }
+    Ok(())
 }
 
-/// Trims and validates a `host:port` address.
-pub fn address(text: &str) -> Result<String, String> {
-    let text = text.trim();
-    address::check(text, Purpose::Listen).map(|()| text.to_owned()).map_err(|error| error.to_string())
+/// Guesses the kind of a settings file from its keys, and validates the file. Returns a suffix for
+/// the success message.
+fn check(path: &Path) -> anyhow::Result<&'static str> {
+    let text = text_of(path)?;
+    let has = |keys: &[&str]| {
+        text.lines().filter_map(|line| line.split(['=', '.', ']']).next()).any(|key| keys.contains(&key.trim()))
+    };
+    if has(&["id", "listen", "control", "data-dir", "peers", "[peers"]) {
+        let is_new = node::check_file(path).with_context(|| format!("cannot start a node with {}", path.display()))?;
+        return Ok(if is_new { "; the first start needs --bootstrap" } else { "" });
+    }
+    if has(&["current", "[contexts"]) {
+        check_contexts(path)?;
+    } else if let Some(problem) = Preferences::parse(path, &text)?.problems.into_iter().next() {
+        return Err(problem.into());
+    }
+    Ok("")
 }
 
-/// Reads a settings, drill or scene file.
-pub(super) fn text_of(path: &Path) -> Result<String, ConfigError> {
-    input::read_text(path, input::SETTINGS).map_err(|source| ConfigError::Read { path: path.to_owned(), source })
-}
-
-/// Splits a list at commas and whitespace, and skips empty items.
-pub fn list_parts(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| c == ',' || c.is_whitespace()).filter(|part| !part.is_empty())
+pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    match &arguments.action {
+        ConfigAction::Show => write!(out, "{}", preferences::example())?,
+        ConfigAction::Check { file: Some(path) } => writeln!(out, "{} is fine{}", path.display(), check(path)?)?,
+        ConfigAction::Check { file: None } => {
+            if let Some(problem) = Preferences::here()?.problems.into_iter().next() {
+                return Err(problem.into());
+            }
+            // Invalid contexts only cause a warning. The dashboard does not need them, and a token
+            // file may be missing only temporarily.
+            let is_valid = |path: &PathBuf| {
+                check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
+            };
+            let contexts = Settings::path().ok().filter(is_valid);
+            let files: Vec<_> = preferences::usual_files().into_iter().chain(contexts).collect();
+            if files.is_empty() {
+                writeln!(out, "cannot locate the settings: HOME is not set")?;
+            }
+            for path in files {
+                writeln!(out, "{} {}", path.display(), if path.is_file() { "is fine" } else { "does not exist" })?;
+            }
+        }
+    }
+    Ok(Exit::Fine)
 }

@@ -237,7 +237,8 @@ impl Settings {
 
     /// Saves the changed settings, and preserves the rest of the file.
     pub fn save(&self, path: &Path) -> anyhow::Result<()> {
-        let (old, new) = (toml::to_string(&Self::load(path)?)?, toml::to_string(self)?);
+        let old = toml::to_string(&Self::load(path)?)?;
+        let new = toml::to_string(self)?;
         super::toml_file::update(path, &old, &new).with_context(|| format!("writing {}", path.display()))
     }
 

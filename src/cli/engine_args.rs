@@ -216,7 +216,7 @@ pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec
         };
         format!("{}{rest}{port}", Scheme { engine, tls })
     };
-    Some(Ok(super::config::list_parts(&urls).map(convert).collect()))
+    Some(Ok(super::parse::list_parts(&urls).map(convert).collect()))
 }
 
 /// Reads the first line of a file, which must be readable only by its owner.

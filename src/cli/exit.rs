@@ -127,9 +127,6 @@ impl Exit {
                 TargetError::File { .. } | TargetError::NoPlace | TargetError::Password(_) => Self::Configuration,
             });
         }
-        if let Some(error) = cause.downcast_ref::<TokenError>() {
-            return Some(if matches!(error, TokenError::Unsafe { .. }) { Self::Refused } else { Self::Configuration });
-        }
         if cause.is::<TlsError>() {
             return Some(Self::Configuration);
         }

@@ -104,7 +104,8 @@ pub fn run(arguments: &JournalArguments, out: &mut dyn Write) -> anyhow::Result<
         ))
         .into());
     }
-    let (mut rows, mut is_intact) = (Vec::new(), true);
+    let mut rows = Vec::new();
+    let mut is_intact = true;
     for file in &files {
         is_intact &= add_audit_rows(file, &mut rows)?;
     }

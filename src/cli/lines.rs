@@ -67,7 +67,8 @@ impl Form {
     #[must_use]
     pub fn start(self, view: &ClusterView) -> String {
         let program = env!("CARGO_PKG_VERSION");
-        let (name, data) = (safe(&view.name), safe(&view.data_dir));
+        let name = safe(&view.name);
+        let data = safe(&view.data_dir);
         match self {
             Self::Sentences | Self::AsciiSentences => format!(
                 "raft-tui {program}: cluster {name} of {}, pace {}, seed {}, data in {data}{}",
@@ -353,8 +354,9 @@ impl Answered {
             self.code = Some(RefusalCode::Rejected.name());
         }
         self.swapped = commands.swapped(reply);
-        (self.index, self.reply, self.took_us) =
-            (index.non_zero(), Some(commands.describe_reply(reply)), Some(took_us));
+        self.index = index.non_zero();
+        self.reply = Some(commands.describe_reply(reply));
+        self.took_us = Some(took_us);
     }
 
     fn new(command: String, line: u64, ok: bool, kind: &'static str, text: String) -> Self {

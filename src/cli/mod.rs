@@ -5,40 +5,39 @@
 pub mod attach;
 pub mod certs;
 pub mod config;
-pub mod config_check;
 pub mod contexts;
 pub mod core;
 pub mod drill;
-pub mod elections;
 pub mod engine_args;
 pub mod errors;
-pub mod exact;
 pub mod exit;
 pub mod export;
+pub mod frontend;
 pub mod headless;
 pub mod help;
-mod hyphens;
+mod hyphen_values;
 pub mod journal;
 pub mod lines;
 pub mod node;
+pub mod parse;
 pub mod paths;
 pub mod plain;
 pub mod preferences;
 pub mod repeats;
 pub mod replay;
-pub mod run;
 pub mod scene;
 mod shutdown;
 pub mod sim;
 mod stdio;
-mod supervisor;
 pub mod target;
 pub mod telemetry;
+#[cfg(test)]
+mod tests;
 pub mod theme;
 pub mod token;
 mod toml_file;
-pub mod trace;
 pub mod trace_check;
+pub mod trace_file;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -62,12 +61,12 @@ use crate::util::text::sanitize_str;
 use errors::with_causes;
 
 pub use exit::Exit;
+use frontend::ShowArguments;
 use lines::Form;
 use paths::CommandPaths;
 use preferences::Preferences;
-use run::ShowArguments;
 use stdio::Printer;
-use trace::TraceFile;
+use trace_file::TraceFile;
 
 /// The flags that apply only to raft-tui nodes, and therefore conflict with `--engine`.
 const OWN_NODES_ONLY: [&str; 9] =
@@ -199,8 +198,8 @@ pub enum Command {
     #[command(after_help = scene::EXAMPLE)]
     Scene(scene::SceneArguments),
     /// Print the dashboard settings, or check a settings file
-    #[command(after_help = config_check::EXAMPLE)]
-    Config(config_check::ConfigArguments),
+    #[command(after_help = config::EXAMPLE)]
+    Config(config::ConfigArguments),
     /// Replay a recording or a trace
     #[command(after_help = replay::EXAMPLE)]
     Replay(replay::ReplayArguments),
@@ -250,7 +249,7 @@ impl Arguments {
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
         let mut command = preferences.set_defaults(tolerant(definition()));
-        let protected = hyphens::protect_values(&command, &line)
+        let protected = hyphen_values::protect_values(&command, &line)
             .map_err(|why| clap::Error::raw(ErrorKind::InvalidValue, why + "\n"));
         let matches = protected.and_then(|line| command.try_get_matches_from_mut(line));
         let read = matches.and_then(|matches| {
@@ -319,7 +318,7 @@ impl Arguments {
 /// The definition of the whole command line.
 #[must_use]
 pub fn definition() -> clap::Command {
-    help::arranged(Arguments::command().mut_subcommand("node", supervisor::with_variables))
+    help::arranged(Arguments::command().mut_subcommand("node", node::with_variables))
 }
 
 /// Prints the top-level help, or a hint for an unknown subcommand. Returns `None` for other errors.
@@ -338,13 +337,12 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
 
 /// Replaces the standard library's message for an invalid number with one that has an example.
 fn in_plain_words(error: clap::Error) -> clap::Error {
-    let words =
-        ["invalid digit found", "cannot parse integer", "number too large", "number too small", "invalid float"];
-    let is_no_number = |why: String| words.iter().any(|word| why.starts_with(word));
-    let why = std::error::Error::source(&error).map(ToString::to_string);
+    let is_invalid_number =
+        std::error::Error::source(&error).is_some_and(<dyn std::error::Error>::is::<std::num::ParseIntError>);
     let said = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-    let (value, arg) = (said(ContextKind::InvalidValue), said(ContextKind::InvalidArg));
-    if error.kind() != ErrorKind::ValueValidation || !why.is_some_and(is_no_number) {
+    let value = said(ContextKind::InvalidValue);
+    let arg = said(ContextKind::InvalidArg);
+    if error.kind() != ErrorKind::ValueValidation || !is_invalid_number {
         return error;
     }
     let flag = arg.split(' ').next().unwrap_or_default();
@@ -443,13 +441,13 @@ fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
         Some(Command::Certs(arguments)) => certs::run(arguments, out),
         Some(Command::Theme(arguments)) => theme::run(arguments, out),
         Some(Command::Scene(arguments)) => scene::run(arguments, out),
-        Some(Command::Config(arguments)) => config_check::run(arguments, out),
+        Some(Command::Config(arguments)) => config::run(arguments, out),
         Some(Command::Replay(arguments)) => replay::run(arguments, out),
         Some(Command::Export(arguments)) => export::command::run(arguments, out),
         Some(Command::Trace(arguments)) => trace_check::run(arguments, out),
         Some(Command::Journal(arguments)) => journal::run(arguments, out),
         Some(Command::Token(arguments)) => token::run(arguments, out),
-        Some(Command::Sim(arguments)) if arguments.screen => exact::run(arguments),
+        Some(Command::Sim(arguments)) if arguments.screen => sim::run_dashboard(arguments),
         Some(Command::Sim(arguments)) => sim::run(arguments, out, err),
         Some(Command::Headless(headless)) => headless.run(out, err),
     }
@@ -507,7 +505,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     let data_dir = arguments.data_dir.as_deref();
     let mut show = arguments.show.clone();
     if let Some(wanted) = &arguments.present {
-        (show.scenes, show.notes) = (scene::find(wanted)?, arguments.notes.clone());
+        show.scenes = scene::find(wanted)?;
+        show.notes = arguments.notes.clone();
     }
     let finish = move || trace.map(TraceFile::finish);
     if !arguments.processes {
@@ -522,7 +521,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     }
     let program = std::env::current_exe().context("finding the raft-tui executable")?;
     let log_level = Some(arguments.show.log_level.to_string());
-    let (trace, trace_messages) = (arguments.trace.clone(), arguments.trace_messages);
+    let trace = arguments.trace.clone();
+    let trace_messages = arguments.trace_messages;
     let spec = ProcessSpec { program, cluster: spec, keep: arguments.keep, log_level, trace, trace_messages };
     let attach = Arc::new(OnceLock::new());
     let told = Arc::clone(&attach);

@@ -113,12 +113,14 @@ pub struct CommandPaths(Vec<NamedPath>);
 impl CommandPaths {
     /// Collects the paths of a parsed command line.
     pub(super) fn of(mut command: &Command, mut matches: &ArgMatches) -> Self {
-        let (mut paths, mut names) = (Self::default(), Vec::new());
+        let mut paths = Self::default();
+        let mut names = Vec::new();
         while let Some((name, inner)) = matches.subcommand()
             && let Some(subcommand) = command.find_subcommand(name)
         {
             names.push(name);
-            (command, matches) = (subcommand, inner);
+            command = subcommand;
+            matches = inner;
         }
         for arg in command.get_arguments() {
             let Some(role) = role(&names.join(" "), arg.get_id().as_str()) else { continue };

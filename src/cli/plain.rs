@@ -82,11 +82,18 @@ where
     plain.finish(ending, writer).await
 }
 
+/// A command that has been sent and has no response yet.
+struct PendingCommand {
+    id: OperationId,
+    asked: InputLine,
+    is_quit: bool,
+}
+
 struct Plain {
     session: Session,
     form: Form,
     lines: mpsc::Sender<String>,
-    waiting: Option<(OperationId, InputLine, bool)>,
+    waiting: Option<PendingCommand>,
     repeats: Repeats,
     last_id: OperationId,
     last_happened: u64,
@@ -109,7 +116,7 @@ impl Plain {
                             return Ending::Quit;
                         }
                     }
-                    None if matches!(self.waiting, Some((.., true))) => return Ending::Quit,
+                    None if matches!(self.waiting, Some(PendingCommand { is_quit: true, .. })) => return Ending::Quit,
                     None => return Ending::ClusterGone,
                 },
                 read = next_command(&output, &mut commands), if self.waiting.is_none() => match read {
@@ -122,14 +129,10 @@ impl Plain {
 
     /// Starts the command on an input line, or prints why the line is rejected.
     fn begin(&mut self, read: Read) {
-        let (asked, why) = match read {
-            Read::Line(asked) => (asked, None),
-            Read::Wrong(asked, why) => (asked, Some(why)),
+        let asked = match read {
+            Read::Line(asked) => asked,
+            Read::Wrong(asked, why) => return self.refuse(&asked, &why),
         };
-        if let Some(why) = why {
-            self.refuse(&asked, &why);
-            return;
-        }
         let grammar = Grammar::new(self.session.commands);
         let mut words = asked.text.split_whitespace();
         if words.next().is_some_and(|word| word.eq_ignore_ascii_case("help") || word == "?") {
@@ -159,7 +162,7 @@ impl Plain {
         let is_quit = operation == Operation::Quit;
         self.last_id += 1;
         match self.session.operations.try_send(Request::new(self.last_id, operation)) {
-            Ok(()) => self.waiting = Some((self.last_id, asked, is_quit)),
+            Ok(()) => self.waiting = Some(PendingCommand { id: self.last_id, asked, is_quit }),
             Err(_) => self.refuse(&asked, "the cluster is not accepting commands right now"),
         }
     }
@@ -200,7 +203,8 @@ impl Plain {
             }
             Observation::Branch { .. } => false,
             Observation::Answered { id, answer } => {
-                let Some((_, asked, is_quit)) = self.waiting.take_if(|(waiting, ..)| *waiting == id) else {
+                let Some(PendingCommand { asked, is_quit, .. }) = self.waiting.take_if(|command| command.id == id)
+                else {
                     return false;
                 };
                 self.failed |= !answer.is_success(self.session.commands);
@@ -236,14 +240,14 @@ impl Plain {
         };
         match ending {
             Ending::InputEnded | Ending::Interrupted | Ending::OutputClosed => {
-                if let Some((_, asked, _)) = self.waiting.take() {
+                if let Some(PendingCommand { asked, .. }) = self.waiting.take() {
                     self.refuse(&asked, "interrupted before the response arrived");
                 }
                 // If the cluster does not stop in time, it ends when the process exits.
                 let _ = timeout(stop_within, self.stop()).await;
             }
             Ending::ClusterGone => {
-                let asked = self.waiting.take().map(|(_, asked, _)| asked);
+                let asked = self.waiting.take().map(|command| command.asked);
                 let asked = asked.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
                 self.refuse(&asked, "the cluster has stopped");
             }
@@ -327,7 +331,7 @@ pub(super) async fn read_lines(
             }
         };
         let is_overlong = bytes.len() as u64 > COMMAND_LINE.bytes && !bytes.ends_with(b"\n");
-        if commands.send(read).await.is_err() || is_overlong && !skip_line((&mut input).take(SKIP_BYTES_MAX)).await {
+        if commands.send(read).await.is_err() || (is_overlong && !skip_line((&mut input).take(SKIP_BYTES_MAX)).await) {
             return;
         }
     }

@@ -10,8 +10,8 @@ use clap::CommandFactory as _;
 use toml::{Table, Value};
 
 use super::Arguments;
-use super::config::text_of;
 use super::errors::ConfigError;
+use super::parse::text_of;
 use crate::tui::action::TABLE;
 use crate::tui::keymap::Keymap;
 use crate::tui::{self, TuiOptions};

@@ -97,7 +97,8 @@ impl Repeats {
             && seen.term == term
             && at_us.saturating_sub(seen.last_us) < WITHIN_US
         {
-            (seen.count, seen.last_us) = (seen.count + 1, at_us);
+            seen.count = seen.count + 1;
+            seen.last_us = at_us;
             seen.text = sentence(happened).unwrap_or_default();
             let told = if seen.count >= seen.told.saturating_mul(GROWS) { seen.line() } else { None };
             return told.into_iter().collect();

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 
+use super::frontend::LookArguments;
 use super::headless::OutputArguments;
 use super::headless::status::write_status;
 use super::lines::Form;
-use super::run::LookArguments;
 use super::{Exit, trace_check};
 use crate::check::traces::TraceChecker;
 use crate::model::grammar::Grammar;
@@ -75,7 +75,8 @@ pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
 
 /// Converts traces into a recording, and marks the first safety violation in it.
 fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
-    let (mut traces, mut judge) = (Traces::default(), Some(TraceChecker::default()));
+    let mut traces = Traces::default();
+    let mut judge = Some(TraceChecker::default());
     let mut unjudged = None;
     for path in trace_check::files(paths)? {
         let name = sanitize_str(&path.display().to_string());
@@ -120,7 +121,8 @@ pub(super) fn moment(text: &str) -> Result<Seek, ValueError> {
 
 /// Seeks from the start of a recording to `at`, and warns if the recording ends earlier.
 pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
-    let (length_ms, last_us) = (replay.position().last_ms - replay.position().first_ms, replay.position().last_us);
+    let length_ms = replay.position().last_ms - replay.position().first_ms;
+    let last_us = replay.position().last_us;
     if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
         super::stdio::warn(&format!(
             "the recording lasts only {}; showing its end",

@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::Exit;
-use super::config::text_of;
 use super::drill::{SNAPSHOT_ENTRIES, in_virtual_time, is_file, with_line};
 use super::errors::ConfigError;
+use super::parse::text_of;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::drill::scene::{Scene, catalog, file};
 use crate::engine::native;
@@ -137,7 +137,8 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
         }
         SceneAction::Notes { file } => follow(file, out)?,
         SceneAction::Animate { scenes, seed } => {
-            let (scenes, theme) = (find(scenes)?, Theme::built_in("dark", Depth::True));
+            let scenes = find(scenes)?;
+            let theme = Theme::built_in("dark", Depth::True);
             let image = simulate(*seed, async |session| animation::record(session, scenes, &theme).await)?;
             out.write_all(image.map_err(|why| anyhow::anyhow!("a step did not finish: {why}"))?.as_bytes())?;
         }
@@ -150,7 +151,8 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
                 }
             }
             let facts = scenes.iter().flat_map(|scene| &scene.steps).map(|step| step.facts.len()).sum();
-            let (scenes, seeds) = (scenes.len(), usize::try_from(*seeds).unwrap_or(usize::MAX));
+            let scenes = scenes.len();
+            let seeds = usize::try_from(*seeds).unwrap_or(usize::MAX);
             let times = counted(seeds, "cluster", "clusters");
             writeln!(
                 out,

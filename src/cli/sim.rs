@@ -7,22 +7,23 @@ use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use super::Exit;
-use super::run::LookArguments;
+use super::frontend::{LookArguments, ShowArguments};
+use super::{Exit, telemetry};
 use crate::check::history::{self, HistoryRecord};
 use crate::check::trace::TraceLine;
-use crate::engine::native::{RunScript, SeedPlan};
+use crate::engine::native::{self, RunScript, SeedPlan, Spec};
 use crate::insight::report::VERSION;
 use crate::sim::mutants::CATALOG;
 use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
+use crate::util::sync::lock;
 use crate::util::text::nearest;
 
 /// A batch with at least this many seeds must hit every coverage point.
@@ -172,7 +173,7 @@ impl SimArguments {
 
     /// Returns the plan for random faults and clients with `--screen`, or `None` if no flag asks
     /// for them.
-    pub(super) fn drawn(&self) -> Option<SeedPlan> {
+    fn drawn(&self) -> Option<SeedPlan> {
         let limits = self.limits();
         let is_wanted = self.profile.is_some() || limits != Limits { nodes: limits.nodes, ..Limits::default() };
         is_wanted.then(|| SeedPlan { profile: self.profile().into(), limits })
@@ -274,7 +275,8 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
             closed = writeln!(out, "{line}");
         }
     };
-    let (traced, told) = (trace.is_some(), history.is_some());
+    let traced = trace.is_some();
+    let told = history.is_some();
     let mut to_trace = |line: &TraceLine| {
         if let (Some(file), Ok(line)) = (&mut trace, serde_json::to_string(&line.json())) {
             file.line(&line);
@@ -317,11 +319,11 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
 }
 
 #[cfg(not(feature = "mutants"))]
-pub(super) const fn choose(_name: Option<&String>) {}
+const fn choose(_name: Option<&String>) {}
 
 /// Activates the mutant with this ID, or none.
 #[cfg(feature = "mutants")]
-pub(super) fn choose(id: Option<&String>) {
+fn choose(id: Option<&String>) {
     let mutant = CATALOG.iter().find(|mutant| id.is_some_and(|id| id == mutant.id));
     crate::util::mutants::choose(mutant.map(|mutant| mutant.name));
 }
@@ -339,7 +341,8 @@ fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
     let started = Instant::now();
     let end = if arguments.seeds > 1 { arguments.seed.saturating_add(arguments.seeds) } else { u64::MAX };
     let in_time = || arguments.seeds > 1 || started.elapsed() < MUTANT_TIME;
-    let (next, first) = (AtomicU64::new(arguments.seed), AtomicU64::new(end));
+    let next = AtomicU64::new(arguments.seed);
+    let first = AtomicU64::new(end);
     let limits = arguments.limits();
     let search = || {
         while in_time() {
@@ -376,7 +379,8 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
         let took = started.elapsed().as_secs_f64();
         let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
         missed += u64::from(!as_named);
-        let (name, what) = (mutant.id, mutant.description);
+        let name = mutant.id;
+        let what = mutant.description;
         let verdict = match (&found, as_named) {
             (None, _) => "NOT FOUND".to_owned(),
             (Some((seed, violation)), named) => {
@@ -408,12 +412,16 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
 fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> io::Result<Exit> {
     let started = Instant::now();
     let shows_progress = io::stderr().is_terminal() && !arguments.json;
-    let (next, limits, profile) = (AtomicU64::new(0), arguments.limits(), arguments.profile().into());
+    let next = AtomicU64::new(0);
+    let limits = arguments.limits();
+    let profile = arguments.profile().into();
     let (sender, results) = mpsc::channel::<RunReport>();
     let mut all = SwarmTotals::default();
     std::thread::scope(|scope| -> io::Result<()> {
         for _ in 0..arguments.jobs.min(arguments.seeds) {
-            let (sender, next, limits) = (sender.clone(), &next, &limits);
+            let sender = sender.clone();
+            let next = &next;
+            let limits = &limits;
             scope.spawn(move || {
                 loop {
                     let place = next.fetch_add(1, Ordering::Relaxed);
@@ -552,4 +560,53 @@ fn tell_sum(
         writeln!(out, "required coverage points not hit: {}", names.join("; "))?;
     }
     writeln!(out, "{} seeds failed", all.failed.len())
+}
+
+/// The default number of nodes with `--screen`.
+const DEFAULT_DASHBOARD_NODES: u64 = 5;
+
+/// Shows one simulated cluster in the dashboard, and then prints the command that replays the run.
+pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
+    let spec = Spec::new(arguments.nodes.unwrap_or(DEFAULT_DASHBOARD_NODES));
+    choose(arguments.mutants.as_ref().and_then(|names| names.first()));
+    let new = || match arguments.drawn() {
+        Some(drawn) => RunScript::of_seed(arguments.seed, drawn, spec.pace),
+        None => RunScript::new(arguments.seed, spec.nodes, spec.pace),
+    };
+    let mut script = arguments.replay.clone().unwrap_or_else(new);
+    if let Some(at) = arguments.at {
+        script = script.until(at);
+    }
+    let show = ShowArguments {
+        attachment: crate::tui::attachment::Attachment::default(),
+        plain: false,
+        json: false,
+        look: arguments.look.clone(),
+        tour: false,
+        record: None,
+        scenes: Vec::new(),
+        notes: None,
+        log_file: None,
+        log_level: telemetry::parse_level(telemetry::DEFAULT_LEVEL)?,
+    };
+    let runs = Arc::new(OnceLock::new());
+    let slot = Arc::clone(&runs);
+    let start = async move {
+        let (session, guard, runs) = native::start_exact(spec, script)?;
+        // This cannot fail, because nothing else sets the cell.
+        let _ = slot.set(runs);
+        Ok((session, guard))
+    };
+    let exit = show.run(None, start, || None);
+    let runs = runs.get().map(|runs| lock(runs).clone()).unwrap_or_default();
+    for (place, (branch, run)) in runs.iter().enumerate() {
+        let what = if place == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
+        // A failure to write to standard error cannot be reported.
+        let _ = writeln!(
+            io::stderr(),
+            "{what}: raft-tui sim --screen --replay {}",
+            crate::util::text::shell_word(&run.to_string())
+        );
+    }
+    exit
 }

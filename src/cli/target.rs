@@ -15,11 +15,11 @@ use std::sync::Arc;
 use clap::builder::{EnumValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command};
 
-use super::config::list_parts;
 use super::contexts::{AccessArg, ClusterContext, Settings, TargetError};
 use super::engine_args;
 use super::engine_args::EngineArgs;
 use super::errors::NotAllowed;
+use super::parse::list_parts;
 use crate::engine::AttachSpec;
 use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::Access;

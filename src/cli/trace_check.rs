@@ -131,7 +131,10 @@ pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             Ok(Exit::CorruptData)
         }
         Ok(counts) => {
-            let (nodes, lines, elections, applied) = (counts.nodes, counts.lines, counts.elections, counts.applied);
+            let nodes = counts.nodes;
+            let lines = counts.lines;
+            let elections = counts.elections;
+            let applied = counts.applied;
             write!(
                 out,
                 "every rule was kept: {nodes} nodes, {elections} elections, {applied} entries applied, {lines} lines"

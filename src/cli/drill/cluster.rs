@@ -73,7 +73,8 @@ pub(super) async fn open(
     if arguments.is_elsewhere() {
         return attach(drill, arguments).await;
     }
-    let (spec, mut cluster) = (spec(arguments.nodes, seed), ClusterContext::default());
+    let spec = spec(arguments.nodes, seed);
+    let mut cluster = ClusterContext::default();
     let (session, guard) = if arguments.local.engine.is_some() {
         let (session, guard, addresses) =
             arguments.local.start(arguments.nodes, arguments.endpoints.connect.engine.member_election_timeout, seed)?;
@@ -91,7 +92,8 @@ pub(super) async fn open(
         let spec =
             ProcessSpec { program, cluster: spec, keep: false, log_level: None, trace: None, trace_messages: false };
         let (session, guard, attach) = native::start_processes(spec).await?;
-        (cluster.endpoints, cluster.token_file) = (attach.addresses, Some(attach.token_file));
+        cluster.endpoints = attach.addresses;
+        cluster.token_file = Some(attach.token_file);
         (session, guard)
     } else if arguments.simulated {
         native::start_simulated(&simulated(spec))?
@@ -134,7 +136,8 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
     let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MORE);
     let needs = SessionNeeds { wanted: true, faults_last, ..SessionNeeds::default() };
     let (session, guard) = headless::connect(&arguments.endpoints, needed_access(drill, &hooks), needs).await?;
-    let (is_production, environment) = (found.cluster.production, variables(&found.cluster, found.context, true));
+    let is_production = found.cluster.production;
+    let environment = variables(&found.cluster, found.context, true);
     Ok((session, guard, DrillSettings { environment, is_production, hooks, ..DrillSettings::default() }))
 }
 

@@ -4,6 +4,7 @@
 //! enough. Each drill gets a separate session, and its faults are healed when that session ends.
 
 mod cluster;
+pub mod elections;
 mod hooks;
 mod reports;
 
@@ -17,12 +18,11 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use tokio::sync::{broadcast, watch};
 
-use super::config::text_of;
 use super::contexts::ClusterContext;
-use super::elections::{self, ElectionsArguments};
 use super::engine_args::LocalEngineArguments;
 use super::errors::ConfigError;
 use super::headless::{End, Endpoints, Output, OutputArguments};
+use super::parse::text_of;
 use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
@@ -35,6 +35,7 @@ use crate::util::sync::lock;
 use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
 pub use cluster::{simulated, spec};
+use elections::ElectionsArguments;
 pub use reports::keep_report;
 use reports::write_files;
 
@@ -179,7 +180,8 @@ impl RunArguments {
 
     /// Returns the command line that repeats this run. For a single drill, it includes the seed.
     fn again(&self, drills: &[DrillReport]) -> String {
-        let (connect, mut given) = (&self.endpoints.connect, ClusterContext::default());
+        let connect = &self.endpoints.connect;
+        let mut given = ClusterContext::default();
         connect.engine.apply(connect.tls_ca.as_ref(), &mut given);
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let only = if let [only] = drills { Some(only.seed) } else { None };

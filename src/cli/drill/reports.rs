@@ -66,7 +66,8 @@ pub(super) fn write_files(folder: &Path, suite: &SuiteReport) -> anyhow::Result<
         ("drill.json", json),
         ("junit.xml", junit::document(suite)),
     ] {
-        let (path, new) = (folder.join(name), folder.join(format!(".{name}.new")));
+        let path = folder.join(name);
+        let new = folder.join(format!(".{name}.new"));
         let written =
             fs::write(&new, text).and_then(|()| follow_umask(&new, 0o666)).and_then(|()| fs::rename(&new, &path));
         written.with_context(|| format!("writing {}", path.display()))?;

@@ -11,12 +11,12 @@ use clap::Args;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use super::super::Exit;
-use super::super::lines::Form;
 use super::observe::{self, Groups};
 use super::{Endpoints, Output, OutputArguments, time};
 use crate::check::live::RuleView;
 use crate::check::revisions::NOT_COMPARED;
+use crate::cli::Exit;
+use crate::cli::lines::Form;
 use crate::insight::group_list::GroupList;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
@@ -184,16 +184,35 @@ pub async fn run(
     verdict.write(arguments.output.output, out)
 }
 
-/// The exit code for a state.
-const fn exit_of(state: &str, arguments: &CheckArguments) -> Exit {
-    match (state.as_bytes(), arguments.sysexits) {
-        (b"ok", _) => Exit::Fine,
-        (b"warning", false) => Exit::Failed,
-        (b"critical", false) => Exit::Critical,
-        (b"warning", true) => Exit::Degraded,
-        (b"critical", true) => Exit::NoQuorum,
-        (_, false) => Exit::UNKNOWN,
-        (_, true) => Exit::NotReached,
+/// The state that a monitoring plugin reports.
+#[derive(Clone, Copy)]
+enum CheckState {
+    Ok,
+    Warning,
+    Critical,
+    Unknown,
+}
+
+impl CheckState {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    const fn exit(self, arguments: &CheckArguments) -> Exit {
+        match (self, arguments.sysexits) {
+            (Self::Ok, _) => Exit::Fine,
+            (Self::Warning, false) => Exit::Failed,
+            (Self::Warning, true) => Exit::Degraded,
+            (Self::Critical, false) => Exit::Critical,
+            (Self::Critical, true) => Exit::NoQuorum,
+            (Self::Unknown, false) => Exit::UNKNOWN,
+            (Self::Unknown, true) => Exit::NotReached,
+        }
     }
 }
 
@@ -201,10 +220,10 @@ impl CheckVerdict {
     /// Returns an UNKNOWN result with the given reason.
     #[must_use]
     pub fn unknown(why: &str, arguments: &CheckArguments) -> Self {
-        let exit = exit_of("unknown", arguments);
+        let exit = CheckState::Unknown.exit(arguments);
         let why = safe(why);
         let line = format!("UNKNOWN - {why}");
-        let document = CheckDocument { why: Some(why), ..CheckDocument::empty("unknown", exit, arguments) };
+        let document = CheckDocument { why: Some(why), ..CheckDocument::empty(CheckState::Unknown, arguments) };
         Self { exit, line, document, may_pass: false }
     }
 
@@ -220,12 +239,12 @@ impl CheckVerdict {
 }
 
 impl CheckDocument {
-    fn empty(state: &'static str, exit: Exit, arguments: &CheckArguments) -> Self {
+    fn empty(state: CheckState, arguments: &CheckArguments) -> Self {
         let us = |time: Duration| Number(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
         Self {
             version: VERSION,
-            state,
-            exit: exit as u8,
+            state: state.name(),
+            exit: state.exit(arguments) as u8,
             critical: Vec::new(),
             warnings: Vec::new(),
             why: None,
@@ -526,11 +545,11 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     }
     let found = Findings::of(view, arguments).with_groups(groups, arguments);
     let state = match (found.critical.is_empty(), found.warnings.is_empty()) {
-        (false, _) => "critical",
-        (true, false) => "warning",
-        (true, true) => "ok",
+        (false, _) => CheckState::Critical,
+        (true, false) => CheckState::Warning,
+        (true, true) => CheckState::Ok,
     };
-    let exit = exit_of(state, arguments);
+    let exit = state.exit(arguments);
     let may_pass = found.passing > 0 && found.passing == found.critical.len() + found.warnings.len();
     let leader = view.known_leader();
     let leads = leader.map(|_| who_leads(view));
@@ -552,7 +571,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
     let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
     // The message must not contain `|`, which starts the performance data.
     let told = told.join(", ").replace('|', "/");
-    let line = format!("{} - {told} | {}", state.to_ascii_uppercase(), found.figures(view, arguments));
+    let line = format!("{} - {told} | {}", state.name().to_ascii_uppercase(), found.figures(view, arguments));
     let count = |number: usize| Some(Number(number as u64));
     let document = CheckDocument {
         leader: leader.map(|(leader, _)| leader.to_string()),
@@ -572,7 +591,7 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         clock_offset_us: found.worst.clock_us.map(Number),
         critical: found.critical,
         warnings: found.warnings,
-        ..CheckDocument::empty(state, exit, arguments)
+        ..CheckDocument::empty(state, arguments)
     };
     CheckVerdict { exit, line, document, may_pass }
 }

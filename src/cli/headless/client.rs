@@ -18,12 +18,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::super::Exit;
-use super::super::plain::{Read, read_lines};
 use super::outcome::{OperationOutcome, operation};
 use super::{End, Endpoints};
 use crate::check::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
+use crate::cli::Exit;
 use crate::cli::errors::with_causes;
+use crate::cli::plain::{Read, read_lines};
 use crate::insight::report::VERSION;
 use crate::machine;
 use crate::model::{Access, Level, Operation, RefusalCode};
@@ -143,8 +143,10 @@ pub async fn run(
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
     let mut under_way: JoinSet<(Value, OperationOutcome)> = JoinSet::new();
-    let (mut exit, mut useless) = (Exit::Fine, None);
-    let (mut reading, mut ending) = (true, false);
+    let mut exit = Exit::Fine;
+    let mut useless = None;
+    let mut reading = true;
+    let mut ending = false;
     while reading || !under_way.is_empty() {
         tokio::select! {
             // Poll the connection before the input, so that a connection error is reported even for
@@ -153,7 +155,8 @@ pub async fn run(
             () = end.came(), if !ending => {
                 // Stop reading, but still respond to the lines that were already read.
                 reader.abort();
-                (ending, exit) = (true, Exit::Failed);
+                ending = true;
+                exit = Exit::Failed;
             }
             session = &mut connecting, if connect.borrow().is_none() => {
                 // After a connection error, every request fails with that error's message.
@@ -229,7 +232,7 @@ fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)>
     let op = fields.get("op").cloned().unwrap_or_default();
     // A number wider than 64 bits would be rounded when it is echoed in the response.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));
-    if !fields.is_object() || !(op.is_number() && is_exact || op.is_string()) {
+    if !fields.is_object() || !((op.is_number() && is_exact) || op.is_string()) {
         let why = "the field `op` is missing or is not a 64-bit number or a string; write it as in";
         return Err((Value::Null, format!("{why} {}", example("get"))));
     }
@@ -267,7 +270,9 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
     // Requests have the same fields as history records, so reuse the history parser.
     fields["e"] = "invoke".into();
     fields["c"] = "c1".into();
-    (fields["op"], fields["t"], fields["n"]) = (0.into(), 0.into(), Value::Null);
+    fields["op"] = 0.into();
+    fields["t"] = 0.into();
+    fields["n"] = Value::Null;
     match history::parse(&fields.to_string()) {
         Ok(HistoryRecord { event: HistoryEvent::Invoke { key, call, .. }, .. }) => {
             let mut operation = operation(key, call, via);

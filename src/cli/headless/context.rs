@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use super::super::engine_args::{self, EngineArgs};
-use super::super::target::{self, listed};
-use super::super::{Exit, toml_file};
 use crate::cli::contexts::{AccessArg, ClusterContext, Settings, TargetError, check_name};
+use crate::cli::engine_args::{self, EngineArgs};
 use crate::cli::target::check_cluster;
+use crate::cli::target::{self, listed};
+use crate::cli::{Exit, toml_file};
 use crate::model::Access;
 use crate::util::text::sanitize_str;
 
@@ -120,7 +120,9 @@ pub fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write) -> an
             if cluster.endpoints.is_empty() {
                 return Err(TargetError::NoEndpoints.into());
             }
-            let (mut token_file, mut tls_ca, mut engine) = (token_file.clone(), tls_ca.clone(), engine.clone());
+            let mut token_file = token_file.clone();
+            let mut tls_ca = tls_ca.clone();
+            let mut engine = engine.clone();
             // Store absolute paths, because a relative path would later be resolved against the
             // contexts file.
             let given =

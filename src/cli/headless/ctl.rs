@@ -10,11 +10,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 
-use super::super::Exit;
-use super::super::lines::{Form, InputLine};
 use super::plan::{Approval, planner};
 use super::{End, Endpoints, Output, OutputArguments, not_armed, time};
+use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UsageError};
+use crate::cli::lines::{Form, InputLine};
 use crate::engine::plan::{PlanRequest, PlannedOperation};
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;

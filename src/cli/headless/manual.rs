@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use clap_complete::Shell;
 
-use super::super::{Exit, definition};
+use crate::cli::{Exit, definition};
 
 /// The examples at the end of `--help`.
 pub const COMPLETIONS_EXAMPLE: &str = "Example:

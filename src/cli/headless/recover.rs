@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use super::super::Exit;
-use super::super::node::{DEFAULT_CLUSTER_NAME, cluster_name};
 use super::ownership::OwnerChange;
 use super::snapshot::tell_start;
+use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UsageError};
+use crate::cli::node::{DEFAULT_CLUSTER_NAME, cluster_name};
 use crate::cli::paths::resolved;
 use crate::raft::NodeId;
 use crate::server::host::recovery::{self, Survivor};
@@ -74,7 +74,8 @@ pub fn run(
         return finish(id);
     }
     let survivor = Survivor::open(data_dir, &to)?;
-    let (id, last) = (survivor.id(), survivor.last());
+    let id = survivor.id();
+    let last = survivor.last();
     writeln!(
         err,
         "{id}, one of the members {}, will continue alone with its log up to entry {last}.",

@@ -10,13 +10,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
-use super::super::Exit;
-use super::super::node::cluster_name;
 use super::ownership::OwnerChange;
 use super::plan::{self, PlanArguments};
 use super::spool::Spool;
 use super::{End, Endpoints, Output, OutputArguments};
+use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, NotReached, UsageError};
+use crate::cli::node::cluster_name;
 use crate::engine::plan::PlanRequest;
 use crate::insight::report::VERSION;
 use crate::model::{RefusalCode, values};
@@ -164,7 +164,8 @@ struct Cluster<'a> {
 
 impl<'a> BackupDocument<'a> {
     fn of(backup: &'a Backup, file: &Path) -> Self {
-        let (label, covers) = (&backup.label, &backup.snapshot);
+        let label = &backup.label;
+        let covers = &backup.snapshot;
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         Self {
             version: VERSION,

@@ -35,7 +35,8 @@ impl Spool {
     /// Copies the stream into the file.
     pub(super) fn fill(self) -> anyhow::Result<Self> {
         let copy = || {
-            let (stream, mut start) = (input::open(&self.named)?, Vec::new());
+            let stream = input::open(&self.named)?;
+            let mut start = Vec::new();
             (&stream).take(MAGIC.len() as u64).read_to_end(&mut start)?;
             if start != MAGIC {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not a raft-tui backup"));

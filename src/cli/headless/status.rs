@@ -4,10 +4,10 @@ use std::io::Write;
 
 use clap::Args;
 
-use super::super::Exit;
-use super::super::lines::Form;
 use super::{Endpoints, Output, OutputArguments};
+use crate::cli::Exit;
 use crate::cli::errors::NotReached;
+use crate::cli::lines::Form;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::table;
 use crate::model::ClusterView;

@@ -7,9 +7,9 @@ use std::io::Write;
 
 use clap::Args;
 
-use super::super::Exit;
 use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
+use crate::cli::Exit;
 use crate::cli::errors::NotAllowed;
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};

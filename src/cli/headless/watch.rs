@@ -10,12 +10,12 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use super::super::Exit;
-use super::super::lines::Form;
-use super::super::repeats::Repeats;
-use super::super::target::Masking;
 use super::{End, Endpoints, Output, OutputArguments, time};
+use crate::cli::Exit;
 use crate::cli::errors::NotReached;
+use crate::cli::lines::Form;
+use crate::cli::repeats::Repeats;
+use crate::cli::target::Masking;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::{self, summary};
 use crate::model::{ClusterEvent, ClusterView};

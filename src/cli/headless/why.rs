@@ -4,11 +4,11 @@ use std::io::Write;
 
 use clap::Args;
 
-use super::super::Exit;
-use super::super::lines::Form;
 use super::observe::{self, Groups};
 use super::{Endpoints, Output, OutputArguments};
+use crate::cli::Exit;
 use crate::cli::errors::NotReached;
+use crate::cli::lines::Form;
 use crate::insight::group_list::GroupState;
 use crate::insight::report::why::WhyDocument;
 use crate::insight::{self, Explanation, Hold, NextStep};
@@ -105,7 +105,8 @@ pub async fn run(
     let is_there = why.refusal().is_none();
     match arguments.output.output {
         Output::Table => {
-            let (form, sentence) = (Form::for_people(), format!("{prefix}{}", why.sentence()));
+            let form = Form::for_people();
+            let sentence = format!("{prefix}{}", why.sentence());
             let to: &mut dyn Write = if is_there { &mut *out } else { &mut *err };
             writeln!(to, "{}", form.spell(&sentence))?;
             for line in why.evidence.iter().filter(|_| is_there) {

@@ -23,8 +23,8 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::NodeArguments;
-use crate::cli::config::{address, list_parts, node_id, text_of};
 use crate::cli::errors::ConfigError;
+use crate::cli::parse::{address, list_parts, node_id, text_of};
 use crate::raft::NodeId;
 use crate::server::host::has_node_data;
 use crate::util::settings::{describe_toml_error, resolve_path_unless};

@@ -4,6 +4,7 @@
 //! a signal.
 
 mod file;
+mod service;
 mod settings;
 
 use std::convert::Infallible;
@@ -22,15 +23,15 @@ use super::Exit;
 use super::errors::ConfigError;
 use super::shutdown::LEFTOVERS;
 use super::stdio::Printer;
-use super::supervisor;
 use super::telemetry::{self, Telemetry};
-use super::trace::TraceFile;
+use super::trace_file::TraceFile;
 use crate::insight::report::VERSION;
 use crate::server::NodeConfig;
 use crate::server::host::{self, Ended, HaltReason, Host, HostError, Monitoring};
 use crate::util::signals::{self, Signals};
 use crate::util::text::{is_safe, sanitize_str};
 pub use file::NodeFile;
+pub(super) use service::with_variables;
 pub use settings::NodeArguments;
 use settings::Settings;
 pub(super) use settings::{DEFAULT_CLUSTER_NAME, cluster_name};
@@ -55,7 +56,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 
 /// Runs a node until it receives a termination signal or halts.
 pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
-    supervisor::warn_of_unknown_variables();
+    service::warn_of_unknown_variables();
     let from_file = arguments.config.is_some();
     let settings = match arguments.settings() {
         Ok(settings) => settings,
@@ -88,12 +89,13 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         let mut again = urged.clone();
         let mut end = std::pin::pin!(async move {
             let _ = urged.wait_for(|urged| *urged >= Urged::Once).await;
-            supervisor::notify("STOPPING=1");
+            service::notify("STOPPING=1");
         });
         let at_once = async move {
             let _ = again.wait_for(|urged| *urged >= Urged::Again).await;
         };
-        let (id, cluster) = (node.id, node.cluster.clone());
+        let id = node.id;
+        let cluster = node.cluster.clone();
         let started = tokio::select! {
             () = &mut end => return Ok(Exit::Fine),
             started = host::start(node) => started,
@@ -105,12 +107,13 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         telemetry.open(&log_file)?;
         telemetry::install_panic_hook(log_file.clone(), || ());
         end_after_panics();
-        let (peers, consoles) = (host.peer_address(), host.control_address());
+        let peers = host.peer_address();
+        let consoles = host.control_address();
         let hello = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
         say(&hello);
         tracing::info!("{hello}");
         tell_warnings(&host);
-        supervisor::notify(&format!("READY=1\nSTATUS={hello}"));
+        service::notify(&format!("READY=1\nSTATUS={hello}"));
         if let Some(file) = &ready_file {
             tell_ready(file, &host, monitoring.as_ref(), id.0)
                 .with_context(|| format!("writing {}", file.display()))?;
@@ -121,11 +124,15 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
         };
         anyhow::Ok(match ended {
             Ended::Stopped => Exit::Fine,
-            Ended::Halted { message: why, reason: trouble } => {
-                let is_removed = trouble == HaltReason::Removed;
-                say(&if is_removed { format!("raft-tui: {why}") } else { format!("raft-tui: {id} halted: {why}") });
+            Ended::Halted { message, reason } => {
+                let is_removed = reason == HaltReason::Removed;
+                say(&if is_removed {
+                    format!("raft-tui: {message}")
+                } else {
+                    format!("raft-tui: {id} halted: {message}")
+                });
                 // An injected disk failure gets the same exit code as a real one.
-                if trouble == HaltReason::Injected { Exit::Io } else { Exit::of_trouble(trouble) }
+                if reason == HaltReason::Injected { Exit::Io } else { Exit::of_trouble(reason) }
             }
         })
     });
@@ -198,12 +205,12 @@ fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>>
         });
         loop {
             let how = tokio::select! {
-                name = signals.next() => name,
-                () = &mut orphaned => "",
+                name = signals.next() => Some(name),
+                () = &mut orphaned => None,
             };
             let is_first = *urge.borrow() == Urged::Never;
-            urge.send_replace(if is_first && how == "SIGTERM" { Urged::Once } else { Urged::Again });
-            if how.is_empty() {
+            urge.send_replace(if is_first && how == Some("SIGTERM") { Urged::Once } else { Urged::Again });
+            if how.is_none() {
                 return std::future::pending().await;
             }
         }

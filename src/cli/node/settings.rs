@@ -12,10 +12,11 @@ use serde::Deserialize;
 use tracing_subscriber::filter::Targets;
 
 use super::file::{self, NodeFile, PeerList};
-use crate::cli::config::{self, list_parts};
+use super::service;
 use crate::cli::errors::ConfigError;
+use crate::cli::parse::{self, list_parts};
 use crate::cli::paths::{self, CommandPaths, PathRole};
-use crate::cli::{KEEP_ENTRIES_MAX, stdio, supervisor, telemetry};
+use crate::cli::{KEEP_ENTRIES_MAX, stdio, telemetry};
 use crate::model::{Pace, values};
 use crate::raft::NodeId;
 use crate::server::{NodeConfig, Timing, TlsFiles, host};
@@ -295,11 +296,11 @@ impl Sources<'_> {
 
     fn node_config(&self) -> Result<NodeConfig, ConfigError> {
         let defaults = NodeConfig::default();
-        let id_map = self.parse("--id-map", |args| &args.id_map, |text| supervisor::id_map(text))?;
+        let id_map = self.parse("--id-map", |args| &args.id_map, |text| service::id_map(text))?;
         let pod_ids = id_map.as_deref().unwrap_or_default();
-        let id = self.parse("--id", |args| &args.id, |text| supervisor::own_id(text.trim(), pod_ids))?;
-        let listen = self.parse("--listen", |args| &args.listen, |text| config::address(text))?;
-        let control = self.parse("--control", |args| &args.control, |text| config::address(text))?;
+        let id = self.parse("--id", |args| &args.id, |text| service::own_id(text.trim(), pod_ids))?;
+        let listen = self.parse("--listen", |args| &args.listen, |text| parse::address(text))?;
+        let control = self.parse("--control", |args| &args.control, |text| parse::address(text))?;
         let cluster = self.parse("--cluster", |args| &args.cluster, |text| cluster_name(text))?;
         let pace = self.parse("--pace", |args| &args.pace, |text| values::pace(text))?;
         let link_delay_us = self.parse("--link-delay", |args| &args.link_delay, |text| values::duration(text))?;
@@ -337,7 +338,7 @@ impl Sources<'_> {
             tls: self.tls(id)?,
             insecure: self.is_on(|args| args.insecure_i_know),
             wire_version: self.wire_version()?.unwrap_or(defaults.wire_version),
-            metrics: self.parse("--metrics", |args| &args.metrics, |text| config::address(text))?,
+            metrics: self.parse("--metrics", |args| &args.metrics, |text| parse::address(text))?,
             ..defaults
         })
     }
@@ -375,7 +376,7 @@ impl Sources<'_> {
     /// Returns the values of `--peers` and `--join`, at most one of which is non-empty. A node that
     /// has already joined a cluster needs neither.
     fn peers_and_join(&self, data_dir: &Path) -> Result<(BTreeMap<NodeId, String>, Vec<String>), ConfigError> {
-        let addresses = |text: &String| list_parts(text).map(config::address).collect::<Result<Vec<_>, _>>();
+        let addresses = |text: &String| list_parts(text).map(parse::address).collect::<Result<Vec<_>, _>>();
         let join = self.parse("--join", |args| &args.join, addresses)?.unwrap_or_default();
         let needs_peers = join.is_empty() && !host::has_joined(data_dir);
         if !needs_peers && self.get(|args| &args.peers).is_none_or(|peers| peers.is_empty()) {

@@ -73,7 +73,7 @@ impl Api {
         let Some(expected) = self.expected else { return Ok(()) };
         let header = AnyResponse::decode(message).map_err(SourceError::malformed)?.header.unwrap_or_default();
         let other = match (header.cluster_id, header.member_id) {
-            found if found == expected || found == (0, 0) && method != STATUS => return Ok(()),
+            found if found == expected || (found == (0, 0) && method != STATUS) => return Ok(()),
             (cluster, _) if cluster != expected.0 => {
                 format!("another cluster, {},", cluster_name("etcd", cluster.into()))
             }

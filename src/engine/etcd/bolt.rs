@@ -58,9 +58,11 @@ impl Database<'_> {
     fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
         // Limit the number of elements by the file size, so that a cycle of pages ends with an
         // error.
-        let (mut pages, mut budget) = (vec![root], self.file.metadata()?.len() / HEADER);
+        let mut pages = vec![root];
+        let mut budget = self.file.metadata()?.len() / HEADER;
         while let Some(page) = pages.pop() {
-            let (flags, count) = (self.number(page + 8, 2)?, self.number(page + 10, 2)?);
+            let flags = self.number(page + 8, 2)?;
+            let count = self.number(page + 10, 2)?;
             budget = budget.checked_sub(count).filter(|_| matches!(flags, BRANCH | LEAF)).ok_or_else(damaged)?;
             let elements = (1..=count).map(|place| page + place * HEADER);
             if flags == BRANCH {

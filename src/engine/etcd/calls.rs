@@ -290,10 +290,12 @@ impl Member {
                 // The login may have reached a member of another cluster, which has authentication
                 // turned off.
                 (_, None) if wants_login && !is_renewed && self.credentials().is_some() => {
-                    (token, is_renewed) = (self.token(channel, Some("")).await, true);
+                    token = self.token(channel, Some("")).await;
+                    is_renewed = true;
                 }
                 (_, Some(expired)) if is_outdated && !is_renewed => {
-                    (token, is_renewed) = (self.token(channel, Some(&expired)).await, true);
+                    token = self.token(channel, Some(&expired)).await;
+                    is_renewed = true;
                 }
                 (Some(UNAUTHENTICATED | PERMISSION_DENIED | INVALID_ARGUMENT | FAILED_PRECONDITION | UNKNOWN), _) => {
                     return token.map(|_| reply);

@@ -59,7 +59,8 @@ pub(super) fn etcdctl(options: &EngineOptions, address: &str, arguments: &str) -
     settings.extend(
         names.into_iter().zip(files).map(|((flag, variable), file)| (flag, variable, absolute_shell_path(file))),
     );
-    let (mut variables, mut words) = (Vec::new(), vec!["etcdctl".to_owned()]);
+    let mut variables = Vec::new();
+    let mut words = vec!["etcdctl".to_owned()];
     if let Some(login) = &options.credentials {
         // The password itself is never shown, and the variable keeps it out of the process list.
         let from_file = |file: &Path| format!("{}=\"$(head -n 1 {})\"", VARIABLES.password, absolute_shell_path(file));

@@ -238,9 +238,13 @@ pub fn member_list(
 /// Parses a reply to `GET /metrics` that was received at `now_unix_ms`.
 pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceError> {
     let page = str::from_utf8(body).map_err(|_| SourceError::malformed("it is not text"))?;
-    let (mut reading, mut counters) = (SourceReading::default(), CounterSample::default());
-    let (mut traffic, mut syncs) = (BTreeMap::<String, (u64, u64)>::new(), SyncHistogram::default());
-    let (mut size, mut in_use, mut has_leader) = (None, None, None);
+    let mut reading = SourceReading::default();
+    let mut counters = CounterSample::default();
+    let mut traffic = BTreeMap::<String, (u64, u64)>::new();
+    let mut syncs = SyncHistogram::default();
+    let mut size = None;
+    let mut in_use = None;
+    let mut has_leader = None;
     for sample in prometheus::samples(page) {
         // Keepalives arrive from member 0, which `hex_id` drops.
         let peer = |label| hex_id(sample.label(label)?).zip(sample.whole());

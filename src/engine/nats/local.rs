@@ -66,7 +66,8 @@ impl LocalServer for NatsServer {
     fn prepare(&self, options: EngineOptions) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let stream = json!({"name": STREAM, "subjects": [format!("{SUBJECTS}.>")], "num_replicas": options.addresses.len(), "max_msgs_per_subject": 1});
-            let (subject, cluster) = (format!("$JS.API.STREAM.CREATE.{STREAM}"), Arc::new(Cluster::new(options)));
+            let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
+            let cluster = Arc::new(Cluster::new(options));
             for address in cluster.options.addresses.iter().cycle() {
                 tokio::time::sleep(Duration::from_millis(500)).await;
                 match Api::new(&cluster, address).request(&subject, "", stream.to_string().as_bytes()).await {

@@ -104,9 +104,11 @@ struct Traffic {
 impl Traffic {
     /// Returns the totals of the peers that are connected.
     fn add(&mut self, routez: &Routez) -> BTreeMap<String, (u64, u64)> {
-        let (before, mut connected) = (std::mem::take(&mut self.routes), BTreeMap::new());
+        let before = std::mem::take(&mut self.routes);
+        let mut connected = BTreeMap::new();
         for route in &routez.routes {
-            let (was, peer) = (before.get(&route.rid).copied().unwrap_or_default(), peer_id(&route.remote_name));
+            let was = before.get(&route.rid).copied().unwrap_or_default();
+            let peer = peer_id(&route.remote_name);
             let total = self.peers.entry(peer.clone()).or_default();
             total.0 = total.0.saturating_add(route.in_bytes.saturating_sub(was.0));
             total.1 = total.1.saturating_add(route.out_bytes.saturating_sub(was.1));

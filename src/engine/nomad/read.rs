@@ -15,7 +15,8 @@ use crate::util::units::or_dash;
 fn members(configuration: &str) -> Vec<ListedMember> {
     let member = |server: &str| {
         let field = |name| server.split([' ', '}']).find_map(|word| word.strip_prefix(name)).map(str::to_owned);
-        let (id, peer_address) = (field("ID:")?, field("Address:")?);
+        let id = field("ID:")?;
+        let peer_address = field("Address:")?;
         Some(ListedMember {
             id,
             name: peer_address.clone(),
@@ -51,7 +52,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     } else {
         ("nomad", &reply["stats"], &reply["member"], "region")
     };
-    let (raft, tags) = (&stats["raft"], &member["Tags"]);
+    let raft = &stats["raft"];
+    let tags = &member["Tags"];
     let number = |name: &str| raft[name].as_str()?.parse::<u64>().ok();
     let role = match raft["state"].as_str() {
         Some("Leader") => Role::Leader,

@@ -71,14 +71,16 @@ impl Counters {
     }
 
     pub(super) fn add(&mut self, at_us: u64, sample: CounterSample) {
-        let (before_us, span_us) = (self.last_us, at_us.saturating_sub(self.last_us));
+        let before_us = self.last_us;
+        let span_us = at_us.saturating_sub(self.last_us);
         let mut former = std::mem::take(&mut self.links);
         for (peer, (received, sent)) in sample.traffic.iter().flatten() {
             let mut link = former
                 .remove(peer)
                 .unwrap_or_else(|| Link { sending_since_us: before_us, ..Self::unused_link(self.first_us) });
             if *received != link.received {
-                (link.still_since_us, link.rose_after_us) = (at_us, Some(before_us));
+                link.still_since_us = at_us;
+                link.rose_after_us = Some(before_us);
             }
             if sent.saturating_sub(link.sent).saturating_mul(1_000_000) <= SENDING_BYTES_PER_SECOND * span_us {
                 link.sending_since_us = at_us;
@@ -92,7 +94,8 @@ impl Counters {
         while self.syncs.len() > 2 && self.syncs[0].0 + SYNC_WINDOW_US < at_us {
             self.syncs.pop_front();
         }
-        (self.last_us, self.last) = (at_us, sample);
+        self.last_us = at_us;
+        self.last = sample;
     }
 
     /// The time between the first sample and the last.
@@ -149,7 +152,9 @@ fn difference(old: &SyncHistogram, new: &SyncHistogram) -> Option<SyncHistogram>
 fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
     let all = Some(count(histogram)).filter(|all| *all > 0)?;
     let rank = (all as f64 * fraction).ceil();
-    let (mut lower, mut below, mut sum_below) = (0.0, 0, 0.0);
+    let mut lower = 0.0;
+    let mut below = 0;
+    let mut sum_below = 0.0;
     for (upper, up_to) in histogram.buckets.iter().copied() {
         let inside = up_to.saturating_sub(below) as f64;
         if up_to as f64 >= rank && inside > 0.0 {
@@ -160,7 +165,9 @@ fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
             };
             return Some((seconds.max(lower).min(upper) * 1e6) as u64);
         }
-        (lower, below, sum_below) = (upper, up_to, sum_below + inside * f64::midpoint(lower, upper));
+        sum_below += inside * f64::midpoint(lower, upper);
+        lower = upper;
+        below = up_to;
     }
     None
 }

@@ -101,7 +101,9 @@ impl Directory {
         self.id(native_id);
         if let Some((id, label)) = self.members.get_mut(native_id).filter(|_| !name.is_empty()) {
             labels::set(id.0, &name);
-            (label.name, label.awaited_at, label.verbatim) = (name, None, verbatim);
+            label.name = name;
+            label.awaited_at = None;
+            label.verbatim = verbatim;
         }
     }
 

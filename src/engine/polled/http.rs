@@ -338,14 +338,18 @@ impl Channel {
 
     async fn connect(&self, deadline: Instant, within: Duration, silent: &SourceError) -> Result<Open, SourceError> {
         let mut wire = self.dial(deadline, within).await?;
-        let (mut certificate, mut if_closed) = (None, None);
+        let mut certificate = None;
+        let mut if_closed = None;
         if let Some(tls) = &self.tls {
             let protocol: &[u8] = if self.protocol == Protocol::Grpc { b"h2" } else { b"http/1.1" };
             let handshake = timeout_at(deadline, tls.connect(wire, address::host(&self.address), protocol));
             let secured = handshake.await.map_err(|_| silent.clone())??;
-            (wire, certificate, if_closed) = (secured.wire, secured.certificate, secured.if_closed);
+            wire = secured.wire;
+            certificate = secured.certificate;
+            if_closed = secured.if_closed;
         }
-        let (io, mut task) = (TokioIo::new(wire), JoinSet::new());
+        let io = TokioIo::new(wire);
+        let mut task = JoinSet::new();
         // Connection errors can be dropped here, because they also fail the pending call.
         let sender = async {
             Ok::<_, hyper::Error>(if self.protocol == Protocol::Grpc {

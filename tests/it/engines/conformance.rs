@@ -101,13 +101,15 @@ fn document(view: &ClusterView) -> Value {
 /// Checks every report and pane for a three-member cluster with a leader. Returns their combined
 /// text.
 fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
-    let (leader, status) = (view.leader().expect("one leads"), document(view));
+    let leader = view.leader().expect("one leads");
+    let status = document(view);
     let name = leader.id.to_string();
     assert_eq!((&status["cluster"]["leader"], &status["cluster"]["members"]), (&json!(name), &json!(3)));
     let mut shown = table(view).join("\n");
     assert!(shown.contains(&format!("{name} leads")), "{shown}");
 
-    let (node, other) = (view.nodes[0].id, view.nodes[1].id);
+    let node = view.nodes[0].id;
+    let other = view.nodes[1].id;
     let general = [Topic::Writes, Topic::Reads, Topic::Refusals, Topic::Elections, Topic::Failures, Topic::Outage];
     let specific = [Topic::Node(Target::Node(other)), Topic::Link { from: node, to: other }, Topic::Entry(Index(1))];
     for topic in general.into_iter().chain(specific) {
@@ -182,7 +184,8 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
         "{shown}"
     );
     let status = document(&view);
-    let (cluster, node) = (&status["cluster"], &status["nodes"][1]);
+    let cluster = &status["cluster"];
+    let node = &status["nodes"][1];
     let unknown =
         [&cluster["tolerates"], &cluster["quorum"], &node["applied"], &node["lag"], &node["sync"], &node["bytes"]];
     assert!(unknown.iter().all(|value| value.is_null()), "{status}");

@@ -81,7 +81,8 @@ fn a_damaged_value_is_found_by_its_hash_with_or_without_an_alarm() {
 #[ignore = "needs etcd"]
 fn maintenance_under_writes_raises_no_alarm() {
     let Some(mut etcd) = Etcd::start(&["--pre-vote", "--snapshot-count=100"]) else { return };
-    let (shell, (leader, slow)) = (Shell::new(), etcd.leader());
+    let shell = Shell::new();
+    let (leader, slow) = etcd.leader();
     let watch = format!("exec raft-tui watch --endpoints {} > events", etcd.endpoint(leader));
     let mut watcher = Owned(shell.command(&watch).spawn().unwrap());
     let _writers = [0, 1, 2].map(|member| etcd.keep_writing(member));

@@ -28,7 +28,8 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     let leads = format!("{} leads term {}", Etcd::name(leader), before["term"]);
     etcd.until(follower, &["status"], |ran| ran.has(&[&leads, "writes idle", "3 voters; 1 may fail", "of a quota of"]));
     let status = etcd.until(follower, &["status", "-o", "json"], |ran| ran.code == 0).json();
-    let (node, other) = (&status["nodes"][leader], &status["nodes"][follower]);
+    let node = &status["nodes"][leader];
+    let other = &status["nodes"][follower];
     assert_eq!((&status["cluster"]["engine"], &node["name"]), (&json!("etcd"), &json!(Etcd::name(leader))));
     assert_eq!(
         (&node["native_id"], &node["commit"], &node["applied"]),
@@ -53,7 +54,8 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
 fn members_that_die_are_named_until_the_majority_is_lost() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
-    let (dead, last) = (Etcd::name(follower), (follower + 1) % 3);
+    let dead = Etcd::name(follower);
+    let last = (follower + 1) % 3;
     etcd.kill(follower);
     let refused = format!("{dead} does not respond (connection refused)");
     etcd.until(leader, &["why"], |ran| ran.has(&["writes idle", &refused, &format!("next: start {dead}")]));

@@ -26,7 +26,8 @@ fn without_etcd_it_says_how_to_get_it() {
 fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
     let Some(program) = program() else { return };
     let directory = tempfile::tempdir().expect("a directory");
-    let (program, data) = (program.display().to_string(), directory.path().display().to_string());
+    let program = program.display().to_string();
+    let data = directory.path().display().to_string();
     let mut terminal =
         Terminal::start_in(120, 50, &["--engine", "etcd", "-n", "3", "--program", &program], &[("TMPDIR", &data)]);
     for (keys, shown) in [

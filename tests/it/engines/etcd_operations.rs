@@ -68,7 +68,9 @@ fn a_dead_member_is_replaced_and_nothing_else_may_cost_the_majority() {
     let Some(mut etcd) = start(&[]) else { return };
     let (leader, dead) = etcd.leader();
     etcd.kill(dead);
-    let (old, live, new) = (Etcd::name(dead), Etcd::name((dead + 1) % 3), format!("cp-d {}", etcd.peer_url(3)));
+    let old = Etcd::name(dead);
+    let live = Etcd::name((dead + 1) % 3);
+    let new = format!("cp-d {}", etcd.peer_url(3));
     for line in ["defrag".to_owned(), format!("transfer {old}"), format!("member add {new}")] {
         expect(&etcd, leader, &format!("ctl {line} {ARMED}"), 1, &[&format!("refused: {old} is not healthy")]);
     }

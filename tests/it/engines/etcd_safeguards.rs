@@ -37,7 +37,8 @@ fn assert_blames(result: &Result<StepResult, EtcdError>, member: usize) {
 /// Runs each step twice. The step must be refused while cp-c is frozen, and succeed after cp-c
 /// resumes.
 async fn run_with_failures(cluster: &SecuredEtcd, operation: EtcdOperation) -> String {
-    let (etcd, (mut operator, plan)) = (&cluster.etcd, plan(cluster, &operation).await);
+    let etcd = &cluster.etcd;
+    let (mut operator, plan) = plan(cluster, &operation).await;
     let mut texts = Vec::new();
     for step in &plan.steps {
         let before = [0, 1, 2].map(|member| changes(etcd, member));
@@ -203,8 +204,8 @@ async fn a_load_balancer_is_used_only_to_find_the_members() {
     let members = std::mem::replace(&mut cluster.endpoints, vec![balancer.clone()]);
     tokio::spawn(async move {
         for member in members.iter().cycle() {
-            let (mut client, mut server) =
-                (listener.accept().await.unwrap().0, TcpStream::connect(member).await.unwrap());
+            let mut client = listener.accept().await.unwrap().0;
+            let mut server = TcpStream::connect(member).await.unwrap();
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
         }
     });

@@ -66,7 +66,8 @@ fn a_cluster_that_the_console_starts_stores_keys_and_shows_a_cut_link() {
     console.good("wait converged timeout 120s");
     console.good_soon("submit SET city Oslo");
     assert!(console.read_soon("read GET city").to_string().contains("Oslo"));
-    let (leader, status) = (console.leader(), console.good("status").to_string());
+    let leader = console.leader();
+    let status = console.good("status").to_string();
     let addresses: std::collections::BTreeSet<_> =
         status.split('"').filter(|word| word.starts_with("127.0.0.1:")).collect();
     let endpoints = format!("nats://{}", Vec::from_iter(addresses).join(","));

@@ -29,10 +29,11 @@ fn text(value: &Value) -> String {
 fn is_watched_safely(servers: &Servers) {
     servers_conform(servers);
     assert!(servers.run("submit --access operator SET a 1").has(&["only watches"]));
-    let (names, url, home) =
-        (servers.engine.variables, format!("http://{}", servers.addresses()[2]), servers.directory.path());
-    let (environment, scheme) =
-        ([(names.endpoints, &*url), (names.token, &servers.token)], format!("{}://", servers.engine.scheme));
+    let names = servers.engine.variables;
+    let url = format!("http://{}", servers.addresses()[2]);
+    let home = servers.directory.path();
+    let environment = [(names.endpoints, &*url), (names.token, &servers.token)];
+    let scheme = format!("{}://", servers.engine.scheme);
     let check = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment);
     assert_eq!(check.code, 0, "{check:?}");
     let without_token = run_with(&["check", "--expect", "3", "--endpoints", &scheme], &environment[..1]);

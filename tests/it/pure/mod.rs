@@ -1,7 +1,5 @@
 //! No threads, no disk, no clock.
 
-mod cli_preferences;
-mod cli_repeats;
 mod drill_advice;
 mod drill_files;
 mod drill_history;

@@ -53,7 +53,8 @@ async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let (session, guard) = ledger().await;
     let arguments = SubmitArguments { command: vec!["-30".into()], ..SubmitArguments::default() };
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
@@ -85,7 +86,8 @@ async fn an_attached_console_submits_the_commands_of_any_machine() {
     let folder = tempfile::tempdir().expect("a folder");
     let node = Served::start(folder.path().join("n1"), Ledger::default).await;
     let session = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     for (command, said) in [("-30", "\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\n"), ("lots", "")] {
         let (session, guard) = session().await.expect("it answers");
         let arguments = SubmitArguments { command: vec![command.into()], ..SubmitArguments::default() };
@@ -102,7 +104,8 @@ async fn an_attached_console_submits_the_commands_of_any_machine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options() {
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     assert_load_succeeds(ledger).await;
 
     let (session, guard) = ledger().await;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::super::messages::{HashKvRequest, HashKvResponse};
 use super::survey::{Problem, Survey, Surveyed};
 use super::{EtcdError, POLL_INTERVAL};
 use crate::check::revisions::outliers;
+use crate::engine::etcd::messages::{HashKvRequest, HashKvResponse};
 
 /// The timeout is long because `HashKV` scans the whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,7 +57,8 @@ impl Survey {
             tokio::time::sleep(POLL_INTERVAL).await;
             hashes = self.hashes().await;
         }
-        let (needed, is_corrupt) = (self.majority().needed, self.has_alarm("CORRUPT"));
+        let needed = self.majority().needed;
+        let is_corrupt = self.has_alarm("CORRUPT");
         let hashed = || self.members.iter().filter_map(|member| Some((member, hashes.get(&member.id)?)));
         for (one, own) in hashed() {
             if hashes.values().filter(|hash| *hash == own).count() >= needed {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use super::super::api::Api;
-use super::super::calls::Cluster;
-use super::super::messages::{Member, MemberListResponse};
 use super::{EtcdError, READ_TIMEOUT};
 use crate::engine::EngineOptions;
+use crate::engine::etcd::api::Api;
+use crate::engine::etcd::calls::Cluster;
+use crate::engine::etcd::messages::{Member, MemberListResponse};
 use crate::engine::polled::track::cluster_name;
 
 /// How many connections are made to each endpoint, to find out whether it is a load balancer.

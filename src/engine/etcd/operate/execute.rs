@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::super::api::{Api, STATUS};
-use super::super::calls;
-use super::super::messages::{
-    AlarmRequest, AlarmResponse, CompactionRequest, MemberAddRequest, MemberId, StatusResponse,
-};
 use super::plan::{FULL_LEARNER, Step};
 use super::survey::Survey;
 use super::{EtcdError, StepResult, snapshot, upgrade};
+use crate::engine::etcd::api::{Api, STATUS};
+use crate::engine::etcd::calls;
+use crate::engine::etcd::messages::{
+    AlarmRequest, AlarmResponse, CompactionRequest, MemberAddRequest, MemberId, StatusResponse,
+};
 use crate::util::durable::{self, NewFile};
 use crate::util::text::shell_word;
 use crate::util::units::size;
@@ -111,7 +111,9 @@ async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
     for (member, api) in survey.voters().chain(learners).filter_map(|member| Some((member, member.api.as_ref()?))) {
         let bytes = member.status.db_size.unsigned_abs();
         if let Some(quota) = calls::quota(&api.member).await.filter(|quota| bytes >= quota / 100 * 95) {
-            let (name, bytes, quota) = (&member.name, size(bytes), size(quota));
+            let name = &member.name;
+            let bytes = size(bytes);
+            let quota = size(quota);
             let advice = if member.is_learner { FULL_LEARNER } else { "delete keys or raise --quota-backend-bytes" };
             return Err(EtcdError::Failed(format!(
                 "{name} still uses {bytes} of its quota of {quota}: {advice}, then run `reclaim` again"

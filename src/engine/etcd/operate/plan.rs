@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::super::commands::{LONG_TIMEOUT, etcdctl};
-use super::super::messages::Member;
 use super::survey::{EtcdMajority, Survey, Surveyed};
 use super::{EtcdError, EtcdOperation};
+use crate::engine::etcd::commands::{LONG_TIMEOUT, etcdctl};
+use crate::engine::etcd::messages::Member;
 use crate::util::text::{shell_path, shell_word};
 use crate::util::units::size;
 
@@ -168,13 +168,15 @@ fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
 
 impl EtcdPlan {
     pub(super) fn new(operation: &EtcdOperation, survey: &Survey) -> Result<Self, EtcdError> {
-        let (mut then, mut planned) = (survey.clone(), Vec::new());
+        let mut then = survey.clone();
+        let mut planned = Vec::new();
         for step in steps(operation, survey)? {
             let after = step.after(&then)?;
             planned.push(step.describe(&then)?);
             then = after;
         }
-        let (before, notes) = (survey.majority(), notes(operation, survey));
+        let before = survey.majority();
+        let notes = notes(operation, survey);
         let defragments = matches!(operation, EtcdOperation::Defragment | EtcdOperation::Reclaim);
         let risk = match operation {
             EtcdOperation::Remove(_) | EtcdOperation::Replace { .. } => Some("a removed member can never return"),

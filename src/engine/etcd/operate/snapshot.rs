@@ -9,10 +9,10 @@ use prost::Message as _;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::super::api::Api;
-use super::super::bolt;
-use super::super::messages::SnapshotResponse;
 use super::EtcdError;
+use crate::engine::etcd::api::Api;
+use crate::engine::etcd::bolt;
+use crate::engine::etcd::messages::SnapshotResponse;
 pub use crate::engine::plan::BackupContents;
 
 /// The timeout for each chunk of the snapshot stream.
@@ -64,7 +64,8 @@ pub(super) fn contents(file: &File) -> io::Result<BackupContents> {
     /// one extra byte.
     const REVISION_BYTES: usize = 17;
     let number = |revision: &[u8]| revision.first_chunk().copied().map(u64::from_be_bytes);
-    let (mut revision, mut keys) = (1, HashSet::new());
+    let mut revision = 1;
+    let mut keys = HashSet::new();
     bolt::for_each(file, "key", |at, pair| {
         revision = revision.max(number(at)?);
         // A restore with --bump-revision leaves an empty value.

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::TryFutureExt as _;
 use futures_util::future::{join_all, try_join_all};
 
-use super::super::api::{Api, STATUS};
-use super::super::messages::{KeyRange, Member, MemberListResponse, StatusResponse};
 use super::endpoints::Endpoints;
 use super::{EtcdError, READ_TIMEOUT};
 use crate::check::revisions::RevisionSample;
+use crate::engine::etcd::api::{Api, STATUS};
+use crate::engine::etcd::messages::{KeyRange, Member, MemberListResponse, StatusResponse};
 pub use crate::engine::plan::Majority as EtcdMajority;
 use crate::engine::polled::{directory, track};
 use crate::model::exchange::RequestError;
@@ -165,7 +165,8 @@ impl Survey {
     }
 
     fn find_leader(&mut self) {
-        let (voters, needed) = (self.voters().map(|it| it.id).collect::<Vec<_>>(), self.majority().needed);
+        let voters = self.voters().map(|it| it.id).collect::<Vec<_>>();
+        let needed = self.majority().needed;
         // A member started with --force-new-cluster keeps its cluster ID and member ID, so only its
         // member list reveals it.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {

@@ -9,8 +9,8 @@ use std::io;
 
 use serde::Deserialize;
 
-use super::super::bolt;
 use super::survey::Survey;
+use crate::engine::etcd::bolt;
 use crate::model::narrate::safe;
 
 /// Each entry has a minor version, the lowest patch that can be upgraded, and the next minor
@@ -43,7 +43,8 @@ pub(super) fn differences(snapshot: &File, survey: &Survey) -> io::Result<Vec<St
     let role = |is_learner| if is_learner { "learner" } else { "voter" };
     let mut found = Vec::new();
     for member in &survey.members {
-        let (name, real) = (&member.name, role(member.is_learner));
+        let name = &member.name;
+        let real = role(member.is_learner);
         match stored.remove(&member.id).map(role) {
             None => found.push(format!("the {real} {name} is not stored")),
             Some(stored) if stored != real => found.push(format!("the {real} {name} is stored as a {stored}")),

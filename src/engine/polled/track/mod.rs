@@ -233,7 +233,8 @@ impl Track {
             self.history = History { member: self.history.member.take(), group: Some(group), ..History::default() };
         }
         let slot = &mut self.slots[source];
-        (slot.began_us, slot.ended_us) = (slot.pending_us.take().unwrap_or(now_us), now_us);
+        slot.began_us = slot.pending_us.take().unwrap_or(now_us);
+        slot.ended_us = now_us;
         let has_failed = result.as_ref().map_or(true, |reading| matches!(reading.probe, Some(Err(_))));
         slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
         slot.last = Some(result);
@@ -397,7 +398,7 @@ impl Track {
         }
         let has_changed = |before: &RaftPosition| {
             before.leader != now.leader
-                || now.leader.is_some() && before.term.zip(now.term).is_some_and(|(was, is)| was != is)
+                || (now.leader.is_some() && before.term.zip(now.term).is_some_and(|(was, is)| was != is))
         };
         if before.as_ref().is_some_and(has_changed) {
             if now.leader.is_some() {
@@ -476,8 +477,8 @@ impl Track {
         let is_long = |since_us: u64| now_us.saturating_sub(since_us) > self.election_timeout_us() / 2;
         let position = history.position.as_ref().map(|(_, position)| position);
         let probe_waits = self.with_role(SourceRole::Probe).any(|slot| {
-            slot.reading().is_some() && slot.failing_us.is_some()
-                || slot.error().is_none() && slot.pending_us.is_some_and(is_long)
+            (slot.reading().is_some() && slot.failing_us.is_some())
+                || (slot.error().is_none() && slot.pending_us.is_some_and(is_long))
         });
         let followers = position.and_then(|position| position.followers.as_ref());
         let is_silent = |id: &str| {

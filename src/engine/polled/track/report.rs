@@ -156,7 +156,8 @@ impl Track {
         let mut ids = |learners: bool| -> Vec<_> {
             members.iter().filter(|it| it.is_learner == learners).filter_map(|it| directory.id(&it.id)).collect()
         };
-        let (voters, learners) = (ids(false), ids(true));
+        let voters = ids(false);
+        let learners = ids(true);
         let last = directory.last_listed().filter(|_| !voters.is_empty())?;
         Some(Configuration::observed(voters, learners, last, Index(*commit)))
     }
@@ -240,7 +241,7 @@ impl Track {
             in_role_us: Some(now_us.saturating_sub(history.role_since_us)),
             backlog: match history.backlog {
                 Some((_, since_us)) => Backlog::Waiting(read_us.saturating_sub(since_us)),
-                None if position.has_lease || position.last.is_some() && position.commit.is_some() => Backlog::Empty,
+                None if position.has_lease || (position.last.is_some() && position.commit.is_some()) => Backlog::Empty,
                 None => Backlog::Unknown,
             },
             unsynced_us: history.stuck.and_then(|(_, since_us)| counters?.without_sync_us(since_us)),

@@ -2,34 +2,32 @@
 //!
 //! Run `BLESS=1 cargo test --lib cli::tests::golden` to update the files.
 
-use raft_tui::node::ClientOutcome;
+use crate::node::ClientOutcome;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cli::headless::check::{CheckArguments, CheckVerdict, judge};
+use crate::cli::headless::ctl::{self, CtlArguments, Script};
+use crate::cli::headless::load::tally::Tally;
+use crate::cli::headless::outcome::OperationOutcome;
+use crate::cli::headless::watch::{self, WatchArguments};
+use crate::cli::headless::{End, Headless, Output};
+use crate::cli::lines::Form;
+use crate::cli::plain::run_plain;
+use crate::cli::{Arguments, Command, Exit};
+use crate::insight::report::VERSION;
+use crate::machine::default_commands;
+use crate::machine::kv::KvReply;
+use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, RefusalCode, Request, RunState};
+use crate::raft::{Cause, Event, EventKind, NodeId, Term};
+use crate::session::handle::AskResult;
+use crate::session::{Backups, Session, SessionClients};
 use clap::Parser as _;
-use raft_tui::cli::headless::check::{CheckArguments, CheckVerdict, judge};
-use raft_tui::cli::headless::ctl::{self, CtlArguments, Script};
-use raft_tui::cli::headless::load::tally::Tally;
-use raft_tui::cli::headless::outcome::OperationOutcome;
-use raft_tui::cli::headless::watch::{self, WatchArguments};
-use raft_tui::cli::headless::{End, Headless, Output};
-use raft_tui::cli::lines::Form;
-use raft_tui::cli::plain::run_plain;
-use raft_tui::cli::{Arguments, Command, Exit};
-use raft_tui::insight::report::VERSION;
-use raft_tui::machine::default_commands;
-use raft_tui::machine::kv::KvReply;
-use raft_tui::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, RefusalCode, Request, RunState,
-};
-use raft_tui::raft::{Cause, Event, EventKind, NodeId, Term};
-use raft_tui::session::handle::AskResult;
-use raft_tui::session::{Backups, Session, SessionClients};
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::{mpsc, watch as latest};
 
-use super::headless_status::troubled;
+use super::status::troubled;
 use crate::support::headless::Shared;
 use crate::support::views::{ALL, applied_answer, deaf, drill, half_heard, healthy, value_answer};
 
@@ -204,7 +202,8 @@ async fn the_answers_of_ctl_are_what_stands_in_the_golden_file() {
         Answer::Refused { code: RefusalCode::Invalid, why: "n1 runs".into() },
     ];
     let playing = tokio::spawn(played.answers(answers));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let exit = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("it is written");
     assert_eq!(exit, Exit::Failed, "a script ends at the first that fails");
     assert!(err.is_empty());

@@ -3,20 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use raft_tui::cli::Exit;
-use raft_tui::cli::headless::check::{CheckArguments, CheckVerdict, judge};
-use raft_tui::cli::headless::status::StatusArguments;
-use raft_tui::cli::headless::watch::{self, WatchArguments};
-use raft_tui::cli::headless::{End, Endpoints, Output, OutputArguments, status};
-use raft_tui::insight::report::VERSION;
-use raft_tui::insight::report::status::StatusDocument;
-use raft_tui::insight::report::table::{COLUMNS, table};
-use raft_tui::model::{
+use crate::cli::Exit;
+use crate::cli::headless::check::{CheckArguments, CheckVerdict, judge};
+use crate::cli::headless::status::StatusArguments;
+use crate::cli::headless::watch::{self, WatchArguments};
+use crate::cli::headless::{End, Endpoints, Output, OutputArguments, status};
+use crate::insight::report::VERSION;
+use crate::insight::report::status::StatusDocument;
+use crate::insight::report::table::{COLUMNS, table};
+use crate::model::{
     ActiveFault, Alarm, ClusterView, Dropped, Hosting, NodeView, Operation, PeerTraffic, Reach, Request, RunState,
     SessionMode, Target, Traffic,
 };
-use raft_tui::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
-use raft_tui::util::text::width;
+use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
+use crate::util::text::width;
 
 use crate::support::headless::{Shared, started};
 use crate::support::mutants;
@@ -26,10 +26,11 @@ use crate::support::views::{change, deaf, healthy, leader};
 /// never responded.
 pub(super) fn troubled() -> ClusterView {
     let mut view = ClusterView { name: "prod".into(), ..healthy(5) };
-    (view.session.hosting, view.session.mode) = (Hosting::Attached, SessionMode::Observe);
+    view.session.hosting = Hosting::Attached;
+    view.session.mode = SessionMode::Observe;
     for node in &mut view.nodes {
         node.reach = Some(Reach {
-            indirect: raft_tui::model::IndirectEvidence::default(),
+            indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),
             age_us: Some(120_000),
@@ -50,13 +51,15 @@ pub(super) fn troubled() -> ClusterView {
         ..NodeView::new(NodeId(5), unreachable, None)
     };
     let peer = |id, bytes, dropped| PeerTraffic { id: NodeId(id), bytes: Some(bytes), received: 0, dropped };
-    let (cut, stranger) = (Dropped { by_rule: 40, by_age: 2, ..Dropped::default() }, Dropped::default());
+    let cut = Dropped { by_rule: 40, by_age: 2, ..Dropped::default() };
+    let stranger = Dropped::default();
     let traffic =
         Traffic { peers: vec![peer(2, (0, 0), stranger), peer(4, (1_200, 96_000), cut)], turned_away: 7, malformed: 3 };
     change(&mut view.nodes[2], |own| {
         own.traffic = Some(traffic);
         for follower in own.status.peers.iter_mut().filter(|follower| follower.id == NodeId(4)) {
-            (follower.match_index, follower.silent_ticks) = (Index(90), 250);
+            follower.match_index = Index(90);
+            follower.silent_ticks = 250;
         }
     });
     view.faults = vec![ActiveFault {
@@ -130,7 +133,8 @@ fn the_table_names_the_member_that_holds_newer_entries_back() {
 fn the_table_says_where_faults_can_be_injected_and_how_many_are_in_force() {
     let with = |on: [Option<bool>; 3], allowed: bool| {
         let mut view = healthy(3);
-        (view.session.hosting, view.session.chaos_allowed) = (Hosting::Attached, allowed);
+        view.session.hosting = Hosting::Attached;
+        view.session.chaos_allowed = allowed;
         view.session.chaos = on.contains(&Some(true));
         for (node, chaos) in view.nodes.iter_mut().zip(on) {
             node.reach = Some(Reach { age_us: Some(1), chaos, ..Reach::default() });

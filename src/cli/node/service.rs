@@ -7,7 +7,7 @@ use std::os::unix::net::UnixDatagram;
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Command};
 
-use super::config::{list_parts, node_id};
+use crate::cli::parse::{list_parts, node_id};
 use crate::engine::native::NODE_VARIABLE_PREFIX;
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
@@ -30,7 +30,7 @@ pub(super) fn notify(state: &str) {
 }
 
 /// Lets a variable supply each flag of `raft-tui node`: `RAFT_TUI_NODE_DATA_DIR` for `--data-dir`.
-pub(super) fn with_variables(node: Command) -> Command {
+pub(in crate::cli) fn with_variables(node: Command) -> Command {
     node.mut_args(|arg: Arg| {
         let Some(flag) = arg.get_long().filter(|flag| !arg.is_hide_set() && *flag != "check") else { return arg };
         let name = variable_of(flag);
@@ -65,11 +65,11 @@ pub(super) fn own_id(text: &str, map: &[(String, NodeId)]) -> Result<NodeId, Str
 
 /// Warns about variables with the node's prefix that belong to no flag.
 pub(super) fn warn_of_unknown_variables() {
-    let node = <super::node::NodeArguments as clap::Args>::augment_args(Command::new("node"));
+    let node = <super::NodeArguments as clap::Args>::augment_args(Command::new("node"));
     let known: Vec<_> = node.get_arguments().filter_map(Arg::get_long).map(variable_of).collect();
     for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
         if name.starts_with(NODE_VARIABLE_PREFIX) && !known.contains(&name) {
-            super::stdio::warn(&format!("ignoring {}: `raft-tui node` has no such flag", name.escape_debug()));
+            crate::cli::stdio::warn(&format!("ignoring {}: `raft-tui node` has no such flag", name.escape_debug()));
         }
     }
 }

@@ -4,15 +4,15 @@ use std::future::ready;
 use std::path::Path;
 use std::time::Duration;
 
-use raft_tui::cli::Exit;
-use raft_tui::cli::errors::NotAllowed;
-use raft_tui::cli::headless::client::{self, ClientArguments};
-use raft_tui::cli::headless::ctl::{self, CtlArguments, Script};
-use raft_tui::cli::headless::submit::{self, ReadArguments, SubmitArguments};
-use raft_tui::cli::headless::{End, Output, OutputArguments};
-use raft_tui::machine::default_commands;
-use raft_tui::model::Level;
-use raft_tui::raft::NodeId;
+use crate::cli::Exit;
+use crate::cli::errors::NotAllowed;
+use crate::cli::headless::client::{self, ClientArguments};
+use crate::cli::headless::ctl::{self, CtlArguments, Script};
+use crate::cli::headless::submit::{self, ReadArguments, SubmitArguments};
+use crate::cli::headless::{End, Output, OutputArguments};
+use crate::machine::default_commands;
+use crate::model::Level;
+use crate::raft::NodeId;
 use tokio::io::BufReader;
 
 use crate::support::headless::{Shared, Typed, started};
@@ -97,14 +97,16 @@ fn words_of_a_command_line_are_quoted_only_where_they_would_fall_apart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_submitted_can_be_read_and_bytes_come_back_as_they_are() {
     let (session, guard) = started(1, &["wait leader", "submit SET city \"New\\nYork\""]).await;
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let arguments = ReadArguments { query: words("city"), raw: true, ..ReadArguments::default() };
     let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("it is written");
     assert_eq!((exit, out.as_slice(), err.as_slice()), (Exit::Fine, &b"New\nYork"[..], &b""[..]));
     guard.ended().await;
 
     let (session, guard) = started(1, &["wait leader"]).await;
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let output = OutputArguments { output: Output::Json };
     let arguments = SubmitArguments { command: words("INCR n 7"), output, ..SubmitArguments::default() };
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
@@ -123,7 +125,8 @@ async fn a_local_read_is_answered_where_nobody_leads() {
     ] {
         let lines = ["wait leader", "submit SET city Oslo", "wait converged", "isolate all"];
         let (session, guard) = started(3, &lines).await;
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         let mut arguments = ReadArguments { query: words("city"), level, via, ..ReadArguments::default() };
         arguments.endpoints.timeout = Some(Duration::from_secs(if answered { 30 } else { 1 }));
         let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("it is written");
@@ -137,7 +140,8 @@ async fn a_local_read_is_answered_where_nobody_leads() {
 async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
     // The state machine rejects this command, so it certainly has no effect.
     let (session, guard) = started(1, &["wait leader", "submit SET a text"]).await;
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let arguments = SubmitArguments { command: words("INCR a"), ..SubmitArguments::default() };
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
     assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
@@ -146,7 +150,8 @@ async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
 
     // An isolated leader accepts this command but cannot commit it, so the outcome is unknown.
     let (session, guard) = started(3, &["wait leader", "isolate all"]).await;
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let via = session.view.borrow().leader().map(|leader| leader.id);
     let mut arguments = SubmitArguments { command: words("SET a 1"), via, ..SubmitArguments::default() };
     arguments.endpoints.timeout = Some(Duration::from_millis(50));
@@ -166,7 +171,8 @@ fn plan(script: &str) -> anyhow::Result<Script> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_is_carried_out_in_order_and_ends_at_the_first_failure() {
     let (session, guard) = started(3, &["wait leader"]).await;
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
     let script = "# a drill\nsubmit SET a 1\n\ncrash leader\nwait leader\nread a\ncrash n9\nsubmit SET a 2\n";
     let plan = plan(script).expect("it is understood");
@@ -183,7 +189,8 @@ async fn a_script_is_carried_out_in_order_and_ends_at_the_first_failure() {
 async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let view = session.view.clone();
-    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut err = Vec::new();
     let plan = plan("submit SET a 1\ncrash leader\n").expect("it is understood");
     let arguments = CtlArguments::default();
     let went = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
@@ -200,7 +207,8 @@ async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_forced_only_by_the_name_of_their_cluster() {
     let (session, guard) = started(3, &["wait leader", "crash n3", "wait leader"]).await;
-    let (name, view) = (session.view.borrow().name.clone(), session.view.clone());
+    let name = session.view.borrow().name.clone();
+    let view = session.view.clone();
     let plan = plan("member force remove n2").expect("it is understood");
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
     let went = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &End::never()).await;

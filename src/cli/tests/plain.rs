@@ -1,24 +1,24 @@
 //! Tests plain mode against a mock session.
 
-use raft_tui::node::ClientOutcome;
-use raft_tui::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, NodeId, Term};
+use crate::node::ClientOutcome;
+use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, NodeId, Term};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Bytes;
-use raft_tui::cli::Exit;
-use raft_tui::cli::lines::Form;
-use raft_tui::cli::plain::run_plain;
-use raft_tui::insight::report::VERSION;
-use raft_tui::machine::default_commands;
-use raft_tui::model::{
+use crate::cli::Exit;
+use crate::cli::lines::Form;
+use crate::cli::plain::run_plain;
+use crate::insight::report::VERSION;
+use crate::machine::default_commands;
+use crate::model::{
     Answer, ClientsView, ClusterEvent, ClusterEventKind, ClusterView, Condition, Observation, Operation, Pace, Request,
     SafetyView, SessionMode, SessionView,
 };
-use raft_tui::session::{Backups, Session, SessionClients};
+use crate::session::{Backups, Session, SessionClients};
+use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -27,7 +27,7 @@ const N3: NodeId = NodeId(3);
 
 fn view() -> ClusterView {
     ClusterView {
-        engine: Arc::new(raft_tui::model::EngineInfo::native()),
+        engine: Arc::new(crate::model::EngineInfo::native()),
         branch: String::new(),
         version: 1,
         name: "demo".into(),
@@ -118,7 +118,8 @@ impl Stage {
         let (told, observations) = mpsc::channel(16);
         let (published, view) = watch::channel(Arc::new(view()));
         let capabilities = crate::support::views::ALL;
-        let (commands, backups) = (default_commands(), Backups::default());
+        let commands = default_commands();
+        let backups = Backups::default();
         let clients = SessionClients::default();
         let session = Session { operations, observations, view, capabilities, commands, backups, clients };
         let (input, read) = tokio::io::duplex(1 << 16);

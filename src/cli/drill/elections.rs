@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-use super::Exit;
-use super::headless::{Output, OutputArguments};
+use crate::cli::Exit;
+use crate::cli::headless::{Output, OutputArguments};
 use crate::model::values;
 use crate::sim::{ElectionSettings, ElectionTrial};
 use crate::util::sync::lock;

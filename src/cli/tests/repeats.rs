@@ -1,7 +1,9 @@
-use raft_tui::cli::lines::Form;
-use raft_tui::cli::repeats::Repeats;
-use raft_tui::model::{ClusterEvent, ClusterEventKind};
-use raft_tui::raft::{Cause, Event, EventKind, NodeId, Term};
+//! Tests for collapsing repeated events.
+
+use crate::cli::lines::Form;
+use crate::cli::repeats::Repeats;
+use crate::model::{ClusterEvent, ClusterEventKind};
+use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 
 fn happened(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(7), cause: Cause::Tick, kind };

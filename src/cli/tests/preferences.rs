@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use raft_tui::cli::preferences::Preferences;
-use raft_tui::tui::action::{Action, BrowseAction, Context};
-use raft_tui::tui::event::Key;
-use raft_tui::tui::keymap::KeyMatch;
+use crate::cli::preferences::Preferences;
+use crate::tui::action::{Action, BrowseAction, Context};
+use crate::tui::event::Key;
+use crate::tui::keymap::KeyMatch;
 
 use crate::support::screen::Screen;
 use crate::support::views;

@@ -63,7 +63,9 @@ impl TraceFile {
         let done = Arc::new(AtomicBool::new(false));
         let begun = Beginning::default();
         let thread = std::thread::Builder::new().name("trace".to_owned()).spawn({
-            let (sink, done, begun) = (sink.clone(), Arc::clone(&done), begun.clone());
+            let sink = sink.clone();
+            let done = Arc::clone(&done);
+            let begun = begun.clone();
             move || {
                 while !begun.has_come() {
                     if done.load(Ordering::Acquire) {

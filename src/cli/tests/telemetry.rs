@@ -1,8 +1,10 @@
+//! Tests for log levels and log files.
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use raft_tui::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level, sweep};
-use raft_tui::util::text::is_safe;
+use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level, sweep};
+use crate::util::text::is_safe;
 
 #[test]
 fn levels_are_levels_or_lists_of_them() {

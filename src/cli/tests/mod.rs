@@ -1,0 +1,9 @@
+//! Tests for the subcommands that run without the binary.
+
+mod commands;
+mod golden;
+mod plain;
+mod preferences;
+mod repeats;
+mod status;
+mod telemetry;
