@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::Exit;
 use super::contexts::{Settings, TargetError};
-use super::frontend::ShowArguments;
+use super::frontend::FrontendArguments;
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
@@ -40,36 +40,36 @@ pub struct AttachArguments {
     pub masking: Masking,
 
     #[command(flatten)]
-    pub show: ShowArguments,
+    pub show: FrontendArguments,
 }
 
 fn fault_ttl(text: &str) -> Result<Duration, String> {
     let us = values::duration(text).map_err(|error| error.to_string())?;
-    let most = Duration::from_millis(crate::server::control::leases::TTL_MS_MAX);
+    let limit = Duration::from_millis(crate::server::control::leases::TTL_MS_MAX);
     match Duration::from_micros(us) {
-        ttl if ttl >= Duration::from_millis(1) && ttl <= most => Ok(ttl),
+        ttl if ttl >= Duration::from_millis(1) && ttl <= limit => Ok(ttl),
         _ => Err("must be between 1ms and 10m".into()),
     }
 }
 
 impl AttachArguments {
     /// Returns the connection settings for a cluster. Fails for `lab:N`, which is not running.
-    fn spec(&self, found: &ClusterTarget) -> anyhow::Result<AttachSpec> {
-        if let Some(nodes) = found.lab() {
+    fn spec(&self, target: &ClusterTarget) -> anyhow::Result<AttachSpec> {
+        if let Some(nodes) = target.lab() {
             return Err(TargetError::Lab(nodes).into());
         }
         Ok(AttachSpec {
             faults_last: self.fault_ttl.map_or(FaultsLast::Usual, FaultsLast::For),
             mask_values: self.masking.mask_values,
-            ..found.spec(TokenChoice::Best)?
+            ..target.spec(TokenChoice::Best)?
         })
     }
 }
 
 /// Attaches to the cluster and runs the dashboard until the user quits.
 pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
-    let found = arguments.connect.find(&arguments.addresses, &Environment::here())?;
-    let spec = arguments.spec(&found)?;
+    let target = arguments.connect.find(&arguments.addresses, &Environment::here())?;
+    let spec = arguments.spec(&target)?;
     let contexts = Settings::path()
         .ok()
         .and_then(|path| Settings::load(&path).ok())
@@ -77,14 +77,14 @@ pub fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         .contexts
         .into_keys()
         .collect();
-    let is_production = arguments.production || found.cluster.production;
-    let attachment = Attachment { arguments: found.arguments(), is_production, contexts, notice: None };
-    let show = ShowArguments { attachment, ..arguments.show.clone() };
+    let is_production = arguments.production || target.cluster.production;
+    let attachment = Attachment { arguments: target.arguments(), is_production, contexts, notice: None };
+    let show = FrontendArguments { attachment, ..arguments.show.clone() };
     let start = async { Ok(attach(spec.clone()).await?) };
     show.run_with(
         None,
         start,
-        async |options, session, guard| arguments.serve(found.clone(), spec.clone(), options, (session, guard)).await,
+        async |options, session, guard| arguments.serve(target.clone(), spec.clone(), options, (session, guard)).await,
         || None,
     )
 }
@@ -93,19 +93,19 @@ impl AttachArguments {
     /// Attaches to another context or group. The `--access` limit still applies.
     async fn open(
         &self,
-        found: anyhow::Result<ClusterTarget>,
+        target: anyhow::Result<ClusterTarget>,
     ) -> anyhow::Result<(ClusterTarget, AttachSpec, (Session, Guard))> {
-        let found = found?;
-        let mut spec = self.spec(&found)?;
-        spec.access = self.connect.access.map_or(spec.access, |most| spec.access.min(most.into()));
-        Ok((found, spec.clone(), attach(spec).await?))
+        let target = target?;
+        let mut spec = self.spec(&target)?;
+        spec.access = self.connect.access.map_or(spec.access, |limit| spec.access.min(limit.into()));
+        Ok((target, spec.clone(), attach(spec).await?))
     }
 
     /// Serves dashboards until the user quits. If a context cannot be opened, the previous cluster
     /// is shown again.
     async fn serve(
         &self,
-        mut found: ClusterTarget,
+        mut target: ClusterTarget,
         mut spec: AttachSpec,
         mut options: TuiOptions,
         mut attached: (Session, Guard),
@@ -122,7 +122,7 @@ impl AttachArguments {
                     (name, connect.find(&[], &Environment::default()))
                 }
                 ExitReason::OpenGroup(name) => {
-                    let mut next = found.clone();
+                    let mut next = target.clone();
                     next.cluster.group = Some(name.clone());
                     next.cluster.production = attachment.is_production;
                     (crate::util::text::safe(&name), Ok(next))
@@ -132,12 +132,12 @@ impl AttachArguments {
             super::stdio::report(&format!("connecting to {name}"));
             crate::util::labels::clear();
             attached = match self.open(next).await {
-                Ok((next_found, next_spec, attached)) => {
-                    found = next_found;
+                Ok((next_target, next_spec, attached)) => {
+                    target = next_target;
                     spec = next_spec;
                     attachment = Attachment {
-                        arguments: found.arguments(),
-                        is_production: found.cluster.production,
+                        arguments: target.arguments(),
+                        is_production: target.cluster.production,
                         notice: None,
                         ..attachment
                     };
@@ -149,7 +149,7 @@ impl AttachArguments {
                     attach(spec.clone()).await?
                 }
             };
-            options = ShowArguments { attachment, tour: false, ..self.show.clone() }.screen();
+            options = FrontendArguments { attachment, tour: false, ..self.show.clone() }.screen();
         }
     }
 }

@@ -26,12 +26,12 @@ use crate::util::durable::{self, PRIVATE};
 use crate::util::input;
 
 /// Certificates expire this many years after the start of the current year.
-const YEARS: i32 = 3;
+const VALIDITY_YEARS: i32 = 3;
 
 /// The mode of certificate files, which are world-readable.
 const PUBLIC: u32 = 0o644;
 
-const THERE_ALREADY: &str = "the file already exists; remove it, use --renew, or choose another --out";
+const FILE_EXISTS: &str = "the file already exists; remove it, use --renew, or choose another --out";
 
 #[derive(Clone, Debug, Args)]
 pub struct CertsArguments {
@@ -52,7 +52,7 @@ pub struct CertsArguments {
     pub renew: bool,
 }
 
-fn is_node(name: &str) -> bool {
+fn is_node_name(name: &str) -> bool {
     name.parse::<NodeId>().is_ok_and(|node| node.to_string() == name)
 }
 
@@ -61,57 +61,53 @@ pub fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Result<Ex
     if arguments.renew {
         return renew(&arguments.out, out);
     }
-    let folder = &arguments.out;
+    let dir = &arguments.out;
     let nodes: Vec<_> = (1..=arguments.nodes).map(NodeId).collect();
     if !arguments.add.is_empty() {
-        return add(folder, &arguments.add, out);
+        return add(dir, &arguments.add, out);
     }
-    let missing: Vec<_> = nodes.iter().copied().filter(|node| !pem(folder, &node.to_string()).exists()).collect();
-    if key(folder, "ca").exists() && !missing.is_empty() {
-        return add(folder, &missing, out);
+    let missing: Vec<_> = nodes.iter().copied().filter(|node| !pem(dir, &node.to_string()).exists()).collect();
+    if key(dir, "ca").exists() && !missing.is_empty() {
+        return add(dir, &missing, out);
     }
     let mut names = vec!["ca".to_owned()];
     names.extend(nodes.iter().map(ToString::to_string));
-    check_absent(folder, &names)?;
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(folder)
-        .with_context(|| format!("creating {}", folder.display()))?;
+    check_absent(dir, &names)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).with_context(|| format!("creating {}", dir.display()))?;
 
-    let (ca, issuer) = authority(KeyPair::generate()?)?;
-    create(&key(folder, "ca"), PRIVATE, &issuer.key().serialize_pem())?;
-    create(&pem(folder, "ca"), PUBLIC, &ca)?;
+    let (ca, issuer) = create_ca(KeyPair::generate()?)?;
+    create(&key(dir, "ca"), PRIVATE, &issuer.key().serialize_pem())?;
+    create(&pem(dir, "ca"), PUBLIC, &ca)?;
     for name in names.iter().filter(|name| *name != "ca") {
-        issue(folder, name, &issuer)?;
+        issue(dir, name, &issuer)?;
     }
-    let of_nodes = |ending: &str| match nodes.last() {
-        Some(last) if *last != NodeId(1) => format!("n1.{ending} to {last}.{ending}"),
-        Some(_) | None => format!("n1.{ending}"),
+    let node_files = |extension: &str| match nodes.last() {
+        Some(last) if *last != NodeId(1) => format!("n1.{extension} to {last}.{extension}"),
+        Some(_) | None => format!("n1.{extension}"),
     };
-    writeln!(out, "In {}, for development only, valid until {}:", folder.display(), last_year())?;
+    writeln!(out, "In {}, for development only, valid until {}:", dir.display(), expiry_year())?;
     writeln!(out, "  ca.pem               the CA's certificate, for every node and console (--tls-ca)")?;
     writeln!(out, "  ca.key               signs certificates: do not copy it to nodes")?;
-    writeln!(out, "  {:<20} each node's certificate (--tls-cert)", of_nodes("pem"))?;
-    writeln!(out, "  {:<20} each node's private key (--tls-key)", of_nodes("key"))?;
+    writeln!(out, "  {:<20} each node's certificate (--tls-cert)", node_files("pem"))?;
+    writeln!(out, "  {:<20} each node's private key (--tls-key)", node_files("key"))?;
     Ok(Exit::Fine)
 }
 
-fn check_absent(folder: &Path, names: &[String]) -> anyhow::Result<()> {
+fn check_absent(dir: &Path, names: &[String]) -> anyhow::Result<()> {
     // Check all files before creating any, so that two sets of certificates are never mixed.
     for name in names {
-        for file in [pem(folder, name), key(folder, name)] {
+        for file in [pem(dir, name), key(dir, name)] {
             if file.symlink_metadata().is_ok() {
-                let why = io::Error::new(io::ErrorKind::AlreadyExists, THERE_ALREADY);
-                return Err(why).with_context(|| format!("creating {}", file.display()));
+                let message = io::Error::new(io::ErrorKind::AlreadyExists, FILE_EXISTS);
+                return Err(message).with_context(|| format!("creating {}", file.display()));
             }
         }
     }
     Ok(())
 }
 
-fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
-    let file = key(folder, name);
+fn read_key(dir: &Path, name: &str) -> anyhow::Result<KeyPair> {
+    let file = key(dir, name);
     let text = input::read_text(&file, input::CREDENTIALS).with_context(|| format!("reading {}", file.display()))?;
     KeyPair::from_pem(&text)
         .with_context(|| format!("{} does not contain a key created by `raft-tui certs`", file.display()))
@@ -119,56 +115,56 @@ fn read_key(folder: &Path, name: &str) -> anyhow::Result<KeyPair> {
 
 /// Loads the CA in a directory, and returns a renewed CA certificate and the issuer. Fails if the
 /// CA was not created by `raft-tui certs`.
-fn existing_authority(folder: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
-    let (ca, issuer) = authority(read_key(folder, "ca")?)?;
-    let file = pem(folder, "ca");
-    if !tls::is_signed_by(&signed("n1", &KeyPair::generate()?, &issuer)?, &file)? {
-        let why = format!(
+fn load_ca(dir: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
+    let (ca, issuer) = create_ca(read_key(dir, "ca")?)?;
+    let file = pem(dir, "ca");
+    if !tls::is_signed_by(&sign_node_certificate("n1", &KeyPair::generate()?, &issuer)?, &file)? {
+        let message = format!(
             "{} was not created by `raft-tui certs` with the key in this directory; use the tool that issued it",
             file.display()
         );
-        return Err(io::Error::other(why).into());
+        return Err(io::Error::other(message).into());
     }
     Ok((ca, issuer))
 }
 
-fn add(folder: &Path, nodes: &[NodeId], out: &mut dyn Write) -> anyhow::Result<Exit> {
+fn add(dir: &Path, nodes: &[NodeId], out: &mut dyn Write) -> anyhow::Result<Exit> {
     let names: Vec<_> =
         nodes.iter().collect::<std::collections::BTreeSet<_>>().iter().map(ToString::to_string).collect();
-    check_absent(folder, &names)?;
-    let (_, issuer) = existing_authority(folder)?;
+    check_absent(dir, &names)?;
+    let (_, issuer) = load_ca(dir)?;
     for name in &names {
-        issue(folder, name, &issuer)?;
-        writeln!(out, "added {} and {}", pem(folder, name).display(), key(folder, name).display())?;
+        issue(dir, name, &issuer)?;
+        writeln!(out, "added {} and {}", pem(dir, name).display(), key(dir, name).display())?;
     }
     Ok(Exit::Fine)
 }
 
 /// Writes a new key and certificate for a node.
-fn issue(folder: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<()> {
-    let own = KeyPair::generate()?;
-    let certificate = signed(name, &own, issuer)?;
-    create(&key(folder, name), PRIVATE, &own.serialize_pem())?;
-    create(&pem(folder, name), PUBLIC, &certificate)
+fn issue(dir: &Path, name: &str, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<()> {
+    let node_key = KeyPair::generate()?;
+    let certificate = sign_node_certificate(name, &node_key, issuer)?;
+    create(&key(dir, name), PRIVATE, &node_key.serialize_pem())?;
+    create(&pem(dir, name), PUBLIC, &certificate)
 }
 
 /// Renews all certificates in a directory. No file is replaced until all are signed.
-fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let (ca, issuer) = existing_authority(folder)?;
+fn renew(dir: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
+    let (ca, issuer) = load_ca(dir)?;
     let mut renewed = Vec::new();
-    for name in names(folder)? {
-        let certificate = signed(&name, &read_key(folder, &name)?, &issuer)?;
+    for name in names(dir)? {
+        let certificate = sign_node_certificate(&name, &read_key(dir, &name)?, &issuer)?;
         renewed.push((name, certificate));
     }
     // Replace the CA certificate last. After an interruption, the old CA certificate still
     // validates all node certificates.
     renewed.push(("ca".to_owned(), ca));
     for (name, certificate) in &renewed {
-        let file = pem(folder, name);
+        let file = pem(dir, name);
         durable::replace(&durable::link_target(&file), PUBLIC, certificate.as_bytes())
             .with_context(|| format!("replacing {}", file.display()))?;
     }
-    writeln!(out, "In {}, now valid until {}, with the same keys:", folder.display(), last_year())?;
+    writeln!(out, "In {}, now valid until {}, with the same keys:", dir.display(), expiry_year())?;
     let files: Vec<_> = renewed.iter().map(|(name, _)| format!("{name}.pem")).collect();
     writeln!(out, "  {}", files.join(" "))?;
     writeln!(out, "  Deploy the new certificates; running nodes reload them within seconds.")?;
@@ -176,31 +172,31 @@ fn renew(folder: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
 }
 
 /// Returns the names of the nodes that have a certificate in the directory.
-fn names(folder: &Path) -> anyhow::Result<Vec<String>> {
-    let reading = || format!("reading {}", folder.display());
+fn names(dir: &Path) -> anyhow::Result<Vec<String>> {
+    let reading = || format!("reading {}", dir.display());
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder).with_context(reading)? {
+    for entry in fs::read_dir(dir).with_context(reading)? {
         let file = entry.with_context(reading)?.file_name();
         let name = file.to_str().and_then(|file| file.strip_suffix(".pem")).filter(|name| *name != "ca");
-        names.extend(name.filter(|name| is_node(name)).map(String::from));
+        names.extend(name.filter(|name| is_node_name(name)).map(String::from));
     }
     names.sort();
     Ok(names)
 }
 
-fn pem(folder: &Path, name: &str) -> PathBuf {
-    folder.join(format!("{name}.pem"))
+fn pem(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.pem"))
 }
 
-fn key(folder: &Path, name: &str) -> PathBuf {
-    folder.join(format!("{name}.key"))
+fn key(dir: &Path, name: &str) -> PathBuf {
+    dir.join(format!("{name}.key"))
 }
 
 fn parameters(name: &str, dns: Vec<String>) -> anyhow::Result<CertificateParams> {
     let mut params = CertificateParams::new(dns)?;
     params.distinguished_name.push(DnType::OrganizationName, "raft-tui development");
     params.distinguished_name.push(DnType::CommonName, name);
-    params.not_after = date_time_ymd(last_year(), 1, 1);
+    params.not_after = date_time_ymd(expiry_year(), 1, 1);
     // Every certificate needs a unique serial number, even a renewed certificate.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     params.serial_number = Some(SerialNumber::from_slice(&now.as_nanos().to_be_bytes()));
@@ -208,12 +204,12 @@ fn parameters(name: &str, dns: Vec<String>) -> anyhow::Result<CertificateParams>
 }
 
 /// Returns the year on whose first day new certificates expire.
-fn last_year() -> i32 {
-    time::UtcDateTime::now().year() + YEARS
+fn expiry_year() -> i32 {
+    time::UtcDateTime::now().year() + VALIDITY_YEARS
 }
 
 /// Creates a self-signed CA, and returns its PEM certificate and its issuer.
-fn authority(key: KeyPair) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
+fn create_ca(key: KeyPair) -> anyhow::Result<(String, Issuer<'static, KeyPair>)> {
     let mut params = parameters("raft-tui development CA", Vec::new())?;
     // The CA may not sign intermediate CAs.
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -223,12 +219,12 @@ fn authority(key: KeyPair) -> anyhow::Result<(String, Issuer<'static, KeyPair>)>
 }
 
 /// Signs a node certificate, and returns it as PEM.
-fn signed(name: &str, own: &KeyPair, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<String> {
+fn sign_node_certificate(name: &str, node_key: &KeyPair, issuer: &Issuer<'_, KeyPair>) -> anyhow::Result<String> {
     let mut params = parameters(name, vec![format!("{name}.{DOMAIN}"), tls::SERVER_NAME.to_owned()])?;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    Ok(params.signed_by(own, issuer)?.pem())
+    Ok(params.signed_by(node_key, issuer)?.pem())
 }
 
 fn create(path: &Path, mode: u32, text: &str) -> anyhow::Result<()> {

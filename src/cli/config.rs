@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::contexts::Settings;
 use super::errors::{ConfigError, with_causes};
-use super::parse::text_of;
+use super::parse::read_settings_file;
 use super::preferences::{self, Preferences};
 use super::target::{ClusterTarget, TokenChoice, check_cluster, listed};
 use super::{Exit, node};
@@ -52,9 +52,10 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
         };
         if let Err(error) = check() {
             let header = format!("[contexts.{name}]");
-            let line = text_of(path)?.lines().position(|line| line.trim().starts_with(&header)).unwrap_or(0) + 1;
-            let why = format!("context `{name}`: {}", with_causes(&error));
-            return Err(ConfigError::Line { path: path.to_owned(), line, why }.into());
+            let line =
+                read_settings_file(path)?.lines().position(|line| line.trim().starts_with(&header)).unwrap_or(0) + 1;
+            let message = format!("context `{name}`: {}", with_causes(&error));
+            return Err(ConfigError::Line { path: path.to_owned(), line, why: message }.into());
         }
     }
     Ok(())
@@ -63,7 +64,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
 /// Guesses the kind of a settings file from its keys, and validates the file. Returns a suffix for
 /// the success message.
 fn check(path: &Path) -> anyhow::Result<&'static str> {
-    let text = text_of(path)?;
+    let text = read_settings_file(path)?;
     let has = |keys: &[&str]| {
         text.lines().filter_map(|line| line.split(['=', '.', ']']).next()).any(|key| keys.contains(&key.trim()))
     };
@@ -93,7 +94,7 @@ pub fn run(arguments: &ConfigArguments, out: &mut dyn Write) -> anyhow::Result<E
                 check_contexts(path).inspect_err(|error| super::stdio::warn(&with_causes(error))).is_ok()
             };
             let contexts = Settings::path().ok().filter(is_valid);
-            let files: Vec<_> = preferences::usual_files().into_iter().chain(contexts).collect();
+            let files: Vec<_> = preferences::default_paths().into_iter().chain(contexts).collect();
             if files.is_empty() {
                 writeln!(out, "cannot locate the settings: HOME is not set")?;
             }

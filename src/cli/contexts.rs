@@ -149,9 +149,9 @@ pub enum TargetError {
     Password(String),
     /// A `lab:N` endpoint has an invalid size, or is combined with other endpoints.
     #[error("`{}` is not a valid lab cluster: use lab:1 to lab:25, without other addresses", sanitize_str(.0))]
-    NoLab(String),
-    #[error("there is no context `{}` in {file}: {}", sanitize_str(.name), known(.names))]
-    NoContext {
+    InvalidLab(String),
+    #[error("there is no context `{}` in {file}: {}", sanitize_str(.name), context_hint(.names))]
+    UnknownContext {
         name: String,
         file: String,
         /// The contexts that exist.
@@ -170,7 +170,7 @@ pub enum TargetError {
     },
     /// The environment gives no location for the contexts file.
     #[error("cannot locate the contexts file: set RAFT_TUI_CONFIG to a file, or HOME to your home directory")]
-    NoPlace,
+    NoConfigPath,
 }
 
 const HOOK_RUN_EXAMPLE: &str =
@@ -206,7 +206,7 @@ fn scheme_hint() -> String {
     format!("{first}://HOST:PORT or {first}+tls://HOST:PORT (likewise {} and {last})", others.join(", "))
 }
 
-fn known(names: &[String]) -> String {
+fn context_hint(names: &[String]) -> String {
     if names.is_empty() {
         "no contexts are defined".into()
     } else {
@@ -219,7 +219,7 @@ impl Settings {
     pub fn path() -> Result<PathBuf, TargetError> {
         let set = |name: &str| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let file = || Some(crate::util::settings::config_dir(|name| env::var(name).ok())?.join("contexts.toml"));
-        set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoPlace)
+        set("RAFT_TUI_CONFIG").or_else(file).ok_or(TargetError::NoConfigPath)
     }
 
     /// Reads the contexts file. A missing file is treated as empty.
@@ -230,8 +230,8 @@ impl Settings {
             Err(error) => return Err(anyhow::Error::new(error).context(format!("reading {}", path.display()))),
         };
         Ok(toml::from_str(&text).map_err(|error| {
-            let (line, why) = describe_toml_error(&text, &error, example);
-            TargetError::File { file: path.display().to_string(), line, why }
+            let (line, message) = describe_toml_error(&text, &error, example);
+            TargetError::File { file: path.display().to_string(), line, why: message }
         })?)
     }
 
@@ -244,7 +244,7 @@ impl Settings {
 
     /// Looks up a context by name. `path` is only used in the error.
     pub fn get(&self, name: &str, path: &Path) -> Result<&ClusterContext, TargetError> {
-        self.contexts.get(name).ok_or_else(|| TargetError::NoContext {
+        self.contexts.get(name).ok_or_else(|| TargetError::UnknownContext {
             name: name.to_owned(),
             file: path.display().to_string(),
             names: self.contexts.keys().cloned().collect(),
@@ -254,9 +254,9 @@ impl Settings {
 
 /// Checks the name of a context.
 pub fn check_name(name: &str) -> Result<(), TargetError> {
-    let good = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let fine = (1..=64).contains(&name.len()) && name.bytes().all(good);
-    if fine { Ok(()) } else { Err(TargetError::Name(name.to_owned())) }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    let is_valid = (1..=64).contains(&name.len()) && name.bytes().all(is_allowed);
+    if is_valid { Ok(()) } else { Err(TargetError::Name(name.to_owned())) }
 }
 
 /// The access to request or to grant.
@@ -272,8 +272,8 @@ pub enum AccessArg {
 }
 
 impl From<AccessArg> for Access {
-    fn from(most: AccessArg) -> Self {
-        match most {
+    fn from(access: AccessArg) -> Self {
+        match access {
             AccessArg::Viewer => Self::Viewer,
             AccessArg::Operator => Self::Operator,
             AccessArg::Chaos => Self::Chaos,

@@ -178,8 +178,8 @@ pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<Strin
     let address = |endpoint: &String| {
         let rest = endpoint.split_once("://").map_or(endpoint.as_str(), |(_, rest)| rest).trim_end_matches('/');
         let address = if has_port(rest) { rest.to_owned() } else { format!("{rest}:{}", scheme.engine.default_port) };
-        let wrong = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port));
-        address::check(&address, Purpose::Connect).map(|()| address).map_err(wrong)
+        let invalid = |_| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port));
+        address::check(&address, Purpose::Connect).map(|()| address).map_err(invalid)
     };
     Ok(Some((scheme, endpoints.iter().map(address).collect::<Result<_, _>>()?)))
 }
@@ -223,7 +223,9 @@ pub(super) fn from_client_environment(endpoints: &[String]) -> Option<Result<Vec
 fn read_secret(kind: &str, path: &Path) -> Result<String, TargetError> {
     let unusable = |error| match error {
         SecretFileError::Io(error) => TargetError::Password(format!("cannot read {}: {error}", path.display())),
-        SecretFileError::Insecure(why) => TargetError::Password(format!("the {kind} file {} {why}", path.display())),
+        SecretFileError::Insecure(message) => {
+            TargetError::Password(format!("the {kind} file {} {message}", path.display()))
+        }
     };
     let bytes = secrets::read(path).map_err(unusable)?;
     Ok(String::from_utf8_lossy(&bytes).lines().next().unwrap_or_default().to_owned())
@@ -282,7 +284,7 @@ fn credentials(
 }
 
 fn tls(cluster: &ClusterContext, scheme: Scheme) -> anyhow::Result<Option<ClientTls>> {
-    let setting = |why: String| anyhow::Error::from(TargetError::Setting(why));
+    let setting = |message: String| anyhow::Error::from(TargetError::Setting(message));
     let secure = Scheme { tls: true, ..scheme };
     if !scheme.tls {
         let has_files = cluster.tls_ca.is_some() || cluster.tls_cert.is_some() || cluster.tls_key.is_some();
@@ -328,7 +330,7 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, addresses: Vec<String>)
         metrics_port: cluster.metrics_port.or_else(|| preset?.metrics_port),
         http_port: cluster.http_port,
         election_timeout: timeout
-            .map_err(|why| TargetError::Setting(format!("election_timeout in the context: {why}")))?
+            .map_err(|message| TargetError::Setting(format!("election_timeout in the context: {message}")))?
             .or_else(|| preset?.election_timeout),
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),

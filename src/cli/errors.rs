@@ -54,18 +54,18 @@ pub enum ConfigError {
 impl ConfigError {
     /// An error about the value of a flag.
     #[must_use]
-    pub const fn flag(key: &'static str, why: String) -> Self {
-        Self::Value { place: String::new(), key, why }
+    pub const fn flag(key: &'static str, message: String) -> Self {
+        Self::Value { place: String::new(), key, why: message }
     }
 }
 
 /// Formats an error with its causes, and skips causes whose text is already in the message.
 pub(super) fn with_causes(error: &anyhow::Error) -> String {
-    let mut said = error.to_string();
+    let mut message = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {
-        if !said.contains(&cause) {
-            said = format!("{said}: {cause}");
+        if !message.contains(&cause) {
+            message = format!("{message}: {cause}");
         }
     }
-    said
+    message
 }

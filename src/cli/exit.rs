@@ -72,18 +72,18 @@ impl Exit {
     #[must_use]
     pub fn of(error: &anyhow::Error) -> Self {
         let exit = |cause: &(dyn std::error::Error + 'static)| {
-            let cluster = cause.downcast_ref::<ClusterError>().map(Self::of_cluster);
-            let screen = || cause.downcast_ref::<TuiError>().map(Self::of_screen);
+            let cluster = cause.downcast_ref::<ClusterError>().map(Self::from_cluster_error);
+            let screen = || cause.downcast_ref::<TuiError>().map(Self::from_tui_error);
             let theme = || cause.downcast_ref::<ThemeError>().map(|_| Self::Configuration);
-            let host = || cause.downcast_ref::<HostError>().and_then(Self::of_host);
+            let host = || cause.downcast_ref::<HostError>().and_then(Self::from_host_error);
             let token = || match cause.downcast_ref::<TokenError>() {
                 Some(TokenError::Unsafe { .. }) => Some(Self::Refused),
                 Some(_) => Some(Self::Configuration),
                 None => None,
             };
             let config = || cause.downcast_ref::<ConfigError>().map(|_| Self::Configuration);
-            let recording = || cause.downcast_ref::<RecordingError>().map(Self::of_recording);
-            let headless = || Self::of_headless(cause);
+            let recording = || cause.downcast_ref::<RecordingError>().map(Self::from_recording_error);
+            let headless = || Self::from_command_error(cause);
             cluster
                 .or_else(screen)
                 .or_else(theme)
@@ -92,15 +92,15 @@ impl Exit {
                 .or_else(config)
                 .or_else(recording)
                 .or_else(headless)
-                .or_else(|| cause.downcast_ref::<io::Error>().map(Self::of_io))
+                .or_else(|| cause.downcast_ref::<io::Error>().map(Self::from_io_error))
         };
         error.chain().find_map(exit).unwrap_or(Self::Failed)
     }
 
     /// Returns the exit code for a node that has halted.
     #[must_use]
-    pub const fn of_trouble(trouble: HaltReason) -> Self {
-        match trouble {
+    pub const fn from_halt_reason(halt_reason: HaltReason) -> Self {
+        match halt_reason {
             HaltReason::Disk => Self::Io,
             HaltReason::NoSpace => Self::NoSpace,
             HaltReason::Corrupt => Self::CorruptData,
@@ -112,19 +112,19 @@ impl Exit {
         }
     }
 
-    fn of_headless(cause: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        if let Some(wrong) = cause.downcast_ref::<TargetError>() {
-            return Some(match wrong {
+    fn from_command_error(cause: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        if let Some(error) = cause.downcast_ref::<TargetError>() {
+            return Some(match error {
                 TargetError::NoEndpoints
                 | TargetError::Lab(_)
                 | TargetError::Endpoint(_)
-                | TargetError::NoLab(_)
+                | TargetError::InvalidLab(_)
                 | TargetError::Scheme(_)
                 | TargetError::Address(_)
                 | TargetError::Setting(_)
-                | TargetError::NoContext { .. }
+                | TargetError::UnknownContext { .. }
                 | TargetError::Name(_) => Self::Usage,
-                TargetError::File { .. } | TargetError::NoPlace | TargetError::Password(_) => Self::Configuration,
+                TargetError::File { .. } | TargetError::NoConfigPath | TargetError::Password(_) => Self::Configuration,
             });
         }
         if cause.is::<TlsError>() {
@@ -136,7 +136,7 @@ impl Exit {
     }
 
     /// Returns `None` if the error's source should determine the exit code.
-    fn of_host(error: &HostError) -> Option<Self> {
+    fn from_host_error(error: &HostError) -> Option<Self> {
         match error {
             HostError::Tokens(TokenError::Unsafe { .. }) => Some(Self::Refused),
             HostError::Tls(error) if error.is_insecure_key() => Some(Self::Refused),
@@ -150,28 +150,28 @@ impl Exit {
             HostError::NotBootstrapped { .. } | HostError::DataLost { .. } | HostError::OtherCluster { .. } => {
                 Some(Self::WrongIdentity)
             }
-            HostError::Halted { reason, .. } => Some(Self::of_trouble(*reason)),
+            HostError::Halted { reason, .. } => Some(Self::from_halt_reason(*reason)),
             HostError::Peers(_) | HostError::Listen { .. } | HostError::Audit { .. } => None,
         }
     }
 
-    fn of_recording(error: &RecordingError) -> Self {
+    fn from_recording_error(error: &RecordingError) -> Self {
         match error {
-            RecordingError::Io { source, .. } => Self::of_io(source),
+            RecordingError::Io { source, .. } => Self::from_io_error(source),
             RecordingError::OtherFormat { .. } => Self::Configuration,
             RecordingError::NoRecording { .. } | RecordingError::Empty { .. } => Self::CorruptData,
         }
     }
 
-    fn of_screen(error: &TuiError) -> Self {
+    fn from_tui_error(error: &TuiError) -> Self {
         match error {
             TuiError::Theme(_) => Self::Configuration,
-            TuiError::Recording(error) => Self::of_recording(error),
+            TuiError::Recording(error) => Self::from_recording_error(error),
             TuiError::Terminal(_) | TuiError::Signals(_) => Self::Io,
         }
     }
 
-    fn of_cluster(error: &ClusterError) -> Self {
+    fn from_cluster_error(error: &ClusterError) -> Self {
         match error {
             ClusterError::Nodes { .. } | ClusterError::MemoryProcesses => Self::Usage,
             ClusterError::NoAnswer { .. } | ClusterError::NoState { .. } => Self::NotReached,
@@ -183,13 +183,13 @@ impl Exit {
             ClusterError::NotOurs { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,
-            ClusterError::Stores(error) => Self::of_trouble(HaltReason::from_storage_error(error)),
+            ClusterError::Stores(error) => Self::from_halt_reason(HaltReason::from_storage_error(error)),
             ClusterError::Unreadable { .. } => Self::CorruptData,
-            ClusterError::Io { source, .. } => Self::of_io(source),
+            ClusterError::Io { source, .. } => Self::from_io_error(source),
         }
     }
 
-    fn of_io(error: &io::Error) -> Self {
+    fn from_io_error(error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::InvalidData => Self::CorruptData,
             io::ErrorKind::AddrInUse => Self::AddressInUse,

@@ -11,9 +11,9 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use tracing_subscriber::filter::Targets;
 
-use super::drill::keep_report;
+use super::drill::save_report;
 use super::errors::UsageError;
-use super::shutdown::{LEFTOVERS, end_signal};
+use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, termination_signal};
 use super::telemetry::{self, Telemetry};
 use super::{Exit, lines, plain, stdio};
 use crate::drill::scene::Scene;
@@ -24,13 +24,13 @@ use crate::tui::{self, TuiOptions};
 use crate::util::text::sanitize_str;
 
 /// How long nodes may take to close their stores after the user quits.
-const CLOSING: Duration = Duration::from_secs(6);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long nodes may take to close their stores after a signal or the loss of the terminal.
-const CLOSING_IN_A_HURRY: Duration = Duration::from_millis(600);
+const INTERRUPTED_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The flags for the appearance of the dashboard.
 #[derive(Clone, Debug, Args)]
-pub struct LookArguments {
+pub struct AppearanceArguments {
     /// Color theme: a name from `raft-tui theme list`, a TOML file, or `auto` to match the terminal background
     #[arg(long, value_name = "NAME|FILE", default_value = "auto")]
     pub theme: String,
@@ -67,7 +67,7 @@ pub struct LookArguments {
     pub keymap: Keymap,
 }
 
-impl LookArguments {
+impl AppearanceArguments {
     /// Converts the flags into dashboard options.
     #[must_use]
     pub fn screen(&self) -> TuiOptions {
@@ -95,7 +95,7 @@ impl LookArguments {
 
 /// The flags that choose the front end and configure logging.
 #[derive(Clone, Debug, Args)]
-pub struct ShowArguments {
+pub struct FrontendArguments {
     /// Print lines instead of drawing a screen, and read commands from standard input [default without a terminal]
     #[arg(long)]
     pub plain: bool,
@@ -105,7 +105,7 @@ pub struct ShowArguments {
     pub json: bool,
 
     #[command(flatten)]
-    pub look: LookArguments,
+    pub look: AppearanceArguments,
 
     /// Start with a guided tour of Raft
     #[arg(long)]
@@ -163,12 +163,12 @@ pub enum Color {
     None,
 }
 
-impl ShowArguments {
+impl FrontendArguments {
     /// Converts the flags into dashboard options.
     pub(super) fn screen(&self) -> TuiOptions {
-        let mut look = self.look.screen();
-        if self.attachment.is_production && look.theme == tui::current_theme::AUTO {
-            "prod-red".clone_into(&mut look.theme);
+        let mut options = self.look.screen();
+        if self.attachment.is_production && options.theme == tui::current_theme::AUTO {
+            "prod-red".clone_into(&mut options.theme);
         }
         TuiOptions {
             attachment: self.attachment.clone(),
@@ -177,8 +177,8 @@ impl ShowArguments {
             scenes: self.scenes.clone(),
             notes: self.notes.clone(),
             record: self.record.clone(),
-            write_report: Some(keep_report as tui::WriteReport),
-            ..look
+            write_report: Some(save_report as tui::WriteReport),
+            ..options
         }
     }
 
@@ -235,7 +235,7 @@ impl ShowArguments {
         let telemetry = Telemetry::start(&self.log_level)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let exit = runtime.block_on(async {
-            let end = end_signal().context("installing signal handlers")?;
+            let end = termination_signal().context("installing signal handlers")?;
             let mut end = pin!(end);
             let (session, guard) = tokio::select! {
                 started = start => started?,
@@ -244,7 +244,7 @@ impl ShowArguments {
             if let Err(error) = telemetry.open(&log_file) {
                 drop(session);
                 // Wait for the cluster to stop, so that its temporary data directory is removed.
-                let _ = tokio::time::timeout(CLOSING, guard.ended()).await;
+                let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
                 return Err(error.into());
             }
             telemetry::install_panic_hook(log_file, tui::restore);
@@ -252,15 +252,17 @@ impl ShowArguments {
                 return show(options, session, guard).await;
             }
             let form = if self.json { lines::Form::Json } else { lines::Form::for_people() };
-            let went = print_lines(session, form, end).await;
+            let plain_exit = print_lines(session, form, end).await;
             // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
-            let trouble = tokio::time::timeout(LEFTOVERS, guard.ended()).await.ok().flatten();
-            anyhow::Ok(match trouble {
-                Some(trouble) if matches!(went, Exit::Fine | Exit::Failed) => Exit::of_trouble(trouble),
-                _ => went,
+            let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.ended()).await.ok().flatten();
+            anyhow::Ok(match halt_reason {
+                Some(halt_reason) if matches!(plain_exit, Exit::Fine | Exit::Failed) => {
+                    Exit::from_halt_reason(halt_reason)
+                }
+                _ => plain_exit,
             })
         });
-        runtime.shutdown_timeout(LEFTOVERS);
+        runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         let exit = match (finish(), exit) {
             (Some(Err(error)), Ok(Exit::Fine | Exit::Failed)) => Err(error),
             (Some(_) | None, exit) => exit,
@@ -292,7 +294,7 @@ pub(super) async fn show(
 ) -> anyhow::Result<(tui::ExitReason, Exit)> {
     let ended = tui::run(session, options).await?;
     // The dashboard has dropped the session, so the cluster is already stopping.
-    let patience = if ended == tui::ExitReason::Quit { CLOSING } else { CLOSING_IN_A_HURRY };
-    let trouble = tokio::time::timeout(patience, guard.ended()).await.ok().flatten();
-    Ok((ended, trouble.map_or(Exit::Fine, Exit::of_trouble)))
+    let timeout = if ended == tui::ExitReason::Quit { SHUTDOWN_TIMEOUT } else { INTERRUPTED_SHUTDOWN_TIMEOUT };
+    let halt_reason = tokio::time::timeout(timeout, guard.ended()).await.ok().flatten();
+    Ok((ended, halt_reason.map_or(Exit::Fine, Exit::from_halt_reason)))
 }

@@ -94,18 +94,23 @@ impl Form {
     /// Formats an event, or returns `None` if the event is not shown. `before` is the node's
     /// previous run state, and `unix_us` is the wall-clock time.
     #[must_use]
-    pub fn happened(self, happened: &ClusterEvent, before: Option<&RunState>, unix_us: Option<u64>) -> Option<String> {
-        let returned = || match (&happened.what, before) {
+    pub fn happened(
+        self,
+        cluster_event: &ClusterEvent,
+        before: Option<&RunState>,
+        unix_us: Option<u64>,
+    ) -> Option<String> {
+        let returned = || match (&cluster_event.what, before) {
             (ClusterEventKind::RunState { node, run_state }, Some(before)) => {
                 narrate::returned(*node, before, run_state)
             }
             _ => None,
         };
-        let text = sentence(happened).or_else(returned)?;
+        let text = sentence(cluster_event).or_else(returned)?;
         Some(match self {
-            Self::Sentences | Self::AsciiSentences => format!("{} {}", clock(happened.at_us), self.spell(&text)),
+            Self::Sentences | Self::AsciiSentences => format!("{} {}", clock(cluster_event.at_us), self.spell(&text)),
             Self::Json => {
-                let (node, term, what) = match &happened.what {
+                let (node, term, what) = match &cluster_event.what {
                     ClusterEventKind::Node { node, event } => {
                         (Some(*node), Some(event.term.0), safe(&event.kind.to_string()))
                     }
@@ -124,10 +129,10 @@ impl Form {
                 json(&Event {
                     e: "event",
                     version: VERSION,
-                    number: happened.number,
-                    at_us: happened.at_us,
+                    number: cluster_event.number,
+                    at_us: cluster_event.at_us,
                     at: unix_us.map(|us| utc(Duration::from_micros(us))),
-                    severity: severity(happened).name(),
+                    severity: severity(cluster_event).name(),
                     node: node.map(|node| node.to_string()),
                     term,
                     what,
@@ -139,16 +144,16 @@ impl Form {
 
     /// Formats the response to a command. `commands` formats the replies of the state machine.
     #[must_use]
-    pub fn answered(self, asked: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
-        self.answered_as(None, asked, answer, commands)
+    pub fn answered(self, input: &InputLine, answer: &Answer, commands: &'static dyn CommandSet) -> String {
+        self.response_with_forecast(None, input, answer, commands)
     }
 
     /// Formats the response to a command, and includes the forecast in JSON output.
     #[must_use]
-    pub fn answered_as(
+    pub fn response_with_forecast(
         self,
         forecast: Option<ForecastDocument>,
-        asked: &InputLine,
+        input: &InputLine,
         answer: &Answer,
         commands: &'static dyn CommandSet,
     ) -> String {
@@ -159,7 +164,7 @@ impl Form {
         match self {
             Self::Sentences | Self::AsciiSentences => {
                 let mark = if answer.is_success(commands) { '=' } else { '!' };
-                let mut lines = format!("{mark} {}: {text}", clip(&echo(asked, commands), COMMAND_CELLS));
+                let mut lines = format!("{mark} {}: {text}", clip(&echo(input, commands), COMMAND_CELLS));
                 if let Answer::Status(view) = answer {
                     for line in table(view) {
                         lines.push_str("\n= ");
@@ -170,7 +175,7 @@ impl Form {
             }
             Self::Json => {
                 let mut object =
-                    Answered::new(echo(asked, commands), asked.line, answer.is_success(commands), kind(answer), text);
+                    Answered::new(echo(input, commands), input.line, answer.is_success(commands), kind(answer), text);
                 object.forecast = forecast;
                 match answer {
                     Answer::Client { outcome, node, took_us } => object.add_outcome(outcome, *node, *took_us, commands),
@@ -187,14 +192,14 @@ impl Form {
     /// Formats the error for an invalid or rejected input line. The message must already be
     /// sanitized.
     #[must_use]
-    pub fn wrong(self, asked: &InputLine, why: &str) -> String {
+    pub fn wrong(self, input: &InputLine, message: &str) -> String {
         match self {
             Self::Sentences | Self::AsciiSentences => {
-                format!("! {}: {why}", clip(&safe(asked.text.trim()), COMMAND_CELLS))
+                format!("! {}: {message}", clip(&safe(input.text.trim()), COMMAND_CELLS))
             }
             Self::Json => {
-                let command = safe(asked.text.trim());
-                let answered = Answered::new(command, asked.line, false, "wrong", why.to_owned());
+                let command = safe(input.text.trim());
+                let answered = Answered::new(command, input.line, false, "wrong", message.to_owned());
                 json(&Answered { code: Some(RefusalCode::Invalid.name()), ..answered })
             }
         }
@@ -203,11 +208,11 @@ impl Form {
     /// Formats the help for the command `about`, or for all commands if `about` is empty. Returns
     /// `None` if there is no such command.
     #[must_use]
-    pub fn help(self, asked: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
-        let is_meant = |usage: &str| about.is_empty() || usage.split_whitespace().next() == Some(about);
+    pub fn help(self, input: &InputLine, grammar: Grammar, about: &str) -> Option<String> {
+        let matches_topic = |usage: &str| about.is_empty() || usage.split_whitespace().next() == Some(about);
         let all = || {
-            let own = [("help", "show this list; `help COMMAND` shows details".into())];
-            grammar.help().chain(own).filter(|(usage, _)| is_meant(usage))
+            let built_in = [("help", "show this list; `help COMMAND` shows details".into())];
+            grammar.help().chain(built_in).filter(|(usage, _)| matches_topic(usage))
         };
         all().next()?;
         let width = all().map(|(usage, _)| usage.len()).max().unwrap_or_default();
@@ -218,7 +223,7 @@ impl Form {
             }
             Self::Json => {
                 let lines = lines.collect::<Vec<_>>().join("\n");
-                json(&Answered::new(safe(asked.text.trim()), asked.line, true, "done", lines))
+                json(&Answered::new(safe(input.text.trim()), input.line, true, "done", lines))
             }
         })
     }
@@ -237,8 +242,8 @@ impl Form {
 
 /// Returns an input line for display. Control and invisible characters are escaped so that the line
 /// still parses to the same operation.
-fn echo(asked: &InputLine, commands: &'static dyn CommandSet) -> String {
-    let typed = asked.text.trim();
+fn echo(input: &InputLine, commands: &'static dyn CommandSet) -> String {
+    let typed = input.text.trim();
     if is_safe(typed) {
         return typed.to_owned();
     }

@@ -61,7 +61,7 @@ use crate::util::text::sanitize_str;
 use errors::with_causes;
 
 pub use exit::Exit;
-use frontend::ShowArguments;
+use frontend::FrontendArguments;
 use lines::Form;
 use paths::CommandPaths;
 use preferences::Preferences;
@@ -69,7 +69,7 @@ use stdio::Printer;
 use trace_file::TraceFile;
 
 /// The flags that apply only to raft-tui nodes, and therefore conflict with `--engine`.
-const OWN_NODES_ONLY: [&str; 9] =
+const NATIVE_ONLY_FLAGS: [&str; 9] =
     ["pace", "heartbeat", "lease_reads", "data_dir", "memory", "snapshot_entries", "present", "tour", "trace"];
 
 /// The original umask, saved when the program sets a stricter one.
@@ -81,7 +81,7 @@ static USER_UMASK: OnceLock<Mode> = OnceLock::new();
 /// With --plain, or without a terminal, it reads operations from standard input and prints results and events.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "raft-tui", version, after_help = EXAMPLES, max_term_width = 100)]
-#[command(mut_arg("engine", |engine| engine.conflicts_with_all(OWN_NODES_ONLY)))]
+#[command(mut_arg("engine", |engine| engine.conflicts_with_all(NATIVE_ONLY_FLAGS)))]
 #[command(args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub struct Arguments {
     /// The subcommand; without one, a cluster is started.
@@ -136,7 +136,7 @@ pub struct Arguments {
     pub snapshot_entries: u64,
 
     #[command(flatten)]
-    pub show: ShowArguments,
+    pub show: FrontendArguments,
 
     /// Present scenes to an audience, in large type: names from `raft-tui scene list`, or TOML files [default: all]
     #[arg(long, value_name = "SCENE", num_args = 0.., conflicts_with_all = ["plain", "json", "tour"])]
@@ -248,19 +248,19 @@ impl Arguments {
         // look.
         let is_plugin =
             line.get(1).is_some_and(|word| word == "check") && !line.iter().any(|word| word == "--sysexits");
-        let mut command = preferences.set_defaults(tolerant(definition()));
+        let mut command = preferences.set_defaults(with_lenient_values(definition()));
         let protected = hyphen_values::protect_values(&command, &line)
-            .map_err(|why| clap::Error::raw(ErrorKind::InvalidValue, why + "\n"));
+            .map_err(|message| clap::Error::raw(ErrorKind::InvalidValue, message + "\n"));
         let matches = protected.and_then(|line| command.try_get_matches_from_mut(line));
         let read = matches.and_then(|matches| {
             Ok(Self { paths: CommandPaths::of(&command, &matches), ..Self::from_arg_matches(&matches)? })
         });
         let read = read.and_then(|arguments| match arguments.timing() {
             Ok(_) => Ok(arguments),
-            Err(why) => Err(Self::command().error(ErrorKind::ValueValidation, why)),
+            Err(message) => Err(Self::command().error(ErrorKind::ValueValidation, message)),
         });
-        read.map_err(in_plain_words).map_err(|error| {
-            let error = about_variable(error, &line);
+        read.map_err(explain_invalid_number).map_err(|error| {
+            let error = blame_variable(error, &line);
             if let Some(exit) = print_top_level(&error, &command, &line) {
                 return exit;
             }
@@ -296,12 +296,12 @@ impl Arguments {
         let link_delay_us = if pace == Pace::REAL { 0 } else { LINK_DELAY_US };
         let disks = match &self.data_dir {
             _ if self.memory => Disks::Memory,
-            Some(folder) => Disks::Folder(folder.clone()),
+            Some(dir) => Disks::Folder(dir.clone()),
             None => Disks::Temporary,
         };
         // Scenes need frequent snapshots, so that the audience does not wait for one.
-        let most = if self.present.is_some() { drill::SNAPSHOT_ENTRIES } else { u64::MAX };
-        let snapshot_entries = self.snapshot_entries.min(most);
+        let limit = if self.present.is_some() { drill::SNAPSHOT_ENTRIES } else { u64::MAX };
+        let snapshot_entries = self.snapshot_entries.min(limit);
         Spec {
             pace,
             link_delay_us,
@@ -336,26 +336,26 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
 }
 
 /// Replaces the standard library's message for an invalid number with one that has an example.
-fn in_plain_words(error: clap::Error) -> clap::Error {
+fn explain_invalid_number(error: clap::Error) -> clap::Error {
     let is_invalid_number =
         std::error::Error::source(&error).is_some_and(<dyn std::error::Error>::is::<std::num::ParseIntError>);
-    let said = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-    let value = said(ContextKind::InvalidValue);
-    let arg = said(ContextKind::InvalidArg);
+    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let value = context(ContextKind::InvalidValue);
+    let arg = context(ContextKind::InvalidArg);
     if error.kind() != ErrorKind::ValueValidation || !is_invalid_number {
         return error;
     }
     let flag = arg.split(' ').next().unwrap_or_default();
-    let why = format!("`{}` is not a valid number: write {flag} 5, for example\n", sanitize_str(&value));
-    clap::Error::raw(ErrorKind::ValueValidation, why)
+    let message = format!("`{}` is not a valid number: write {flag} 5, for example\n", sanitize_str(&value));
+    clap::Error::raw(ErrorKind::ValueValidation, message)
 }
 
 /// Makes an error name the environment variable instead of the flag, if the value came from there.
-fn about_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
+fn blame_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
     fn variable(command: &clap::Command, flag: &str) -> Option<String> {
-        let here = command.get_arguments().find(|arg| arg.get_long() == Some(flag)).and_then(clap::Arg::get_env);
+        let local = command.get_arguments().find(|arg| arg.get_long() == Some(flag)).and_then(clap::Arg::get_env);
         let below = || command.get_subcommands().find_map(|command| variable(command, flag));
-        here.map(|name| name.to_string_lossy().into_owned()).or_else(below)
+        local.map(|name| name.to_string_lossy().into_owned()).or_else(below)
     }
     let about = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
     let flag = about.split(' ').next().unwrap_or_default();
@@ -388,12 +388,14 @@ fn first_line(text: &str) -> String {
 
 /// Accepts choices in any letter case, and treats an empty variable such as `RAFT_TUI_NAME=` as
 /// unset.
-fn tolerant(command: clap::Command) -> clap::Command {
+fn with_lenient_values(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.to_string_lossy().trim().is_empty());
     let command = command.mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(None) } else { arg });
     // `--columns` stays case-sensitive, because its values are compared as strings later.
     let is_choice = |arg: &clap::Arg| arg.get_action().takes_values() && arg.get_id() != "columns";
-    command.mut_args(|arg| if is_choice(&arg) { arg.ignore_case(true) } else { arg }).mut_subcommands(tolerant)
+    command
+        .mut_args(|arg| if is_choice(&arg) { arg.ignore_case(true) } else { arg })
+        .mut_subcommands(with_lenient_values)
 }
 
 /// Runs the program, and prints any error to standard error.
@@ -409,7 +411,7 @@ pub fn main(line: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
         arguments.command,
         None | Some(Command::Attach(_) | Command::Node(_) | Command::Drill(_) | Command::Headless(_))
     ) {
-        keep_private();
+        restrict_permissions();
     }
     crate::util::process::raise_open_file_limit();
     // After a panic, the panic hook has already printed the message.
@@ -467,18 +469,18 @@ fn with_preferences(arguments: Arguments, line: &[OsString]) -> Result<Arguments
         stdio::warn(&problem.to_string());
     }
     let mut arguments = Arguments::read_with(line, &preferences)?;
-    let look = match &mut arguments.command {
+    let appearance = match &mut arguments.command {
         Some(Command::Attach(attach)) => &mut attach.show.look,
         Some(Command::Replay(replay)) => &mut replay.look,
         Some(Command::Sim(sim)) => &mut sim.look,
         _ => &mut arguments.show.look,
     };
-    look.keymap = preferences.keymap;
+    appearance.keymap = preferences.keymap;
     Ok(arguments)
 }
 
 /// Makes new files private to their owner, and forbids core dumps: memory holds tokens and keys.
-fn keep_private() {
+fn restrict_permissions() {
     USER_UMASK.get_or_init(|| rustix::process::umask(Mode::RWXG | Mode::RWXO));
     let none = Rlimit { current: Some(0), maximum: Some(0) };
     // Errors are ignored, because some systems do not allow changing this limit.
@@ -498,14 +500,14 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
         return arguments.show.run(None, start, || None);
     }
     // With --processes, each node writes its own trace.
-    let here = arguments.trace.as_deref().filter(|_| !arguments.processes);
-    let trace = here.map(|file| TraceFile::open(file, arguments.trace_messages)).transpose()?;
-    let begin_trace = trace.as_ref().map(TraceFile::beginning);
+    let local = arguments.trace.as_deref().filter(|_| !arguments.processes);
+    let trace = local.map(|file| TraceFile::open(file, arguments.trace_messages)).transpose()?;
+    let begin_trace = trace.as_ref().map(TraceFile::start_signal);
     let spec = Spec { trace: trace.as_ref().map(TraceFile::sink), ..arguments.spec() };
     let data_dir = arguments.data_dir.as_deref();
     let mut show = arguments.show.clone();
-    if let Some(wanted) = &arguments.present {
-        show.scenes = scene::find(wanted)?;
+    if let Some(names) = &arguments.present {
+        show.scenes = scene::find(names)?;
         show.notes = arguments.notes.clone();
     }
     let finish = move || trace.map(TraceFile::finish);
@@ -525,11 +527,11 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     let trace_messages = arguments.trace_messages;
     let spec = ProcessSpec { program, cluster: spec, keep: arguments.keep, log_level, trace, trace_messages };
     let attach = Arc::new(OnceLock::new());
-    let told = Arc::clone(&attach);
+    let slot = Arc::clone(&attach);
     let start = async move {
         let (session, guard, attach) = native::start_processes(spec).await?;
         // This cannot fail, because nothing else sets the cell.
-        let _ = told.set(attach);
+        let _ = slot.set(attach);
         Ok((session, guard))
     };
     let exit = show.run(data_dir, start, finish);

@@ -25,7 +25,7 @@ pub fn address(text: &str) -> Result<String, String> {
 }
 
 /// Reads a settings, drill or scene file.
-pub(super) fn text_of(path: &Path) -> Result<String, ConfigError> {
+pub(super) fn read_settings_file(path: &Path) -> Result<String, ConfigError> {
     input::read_text(path, input::SETTINGS).map_err(|source| ConfigError::Read { path: path.to_owned(), source })
 }
 

@@ -143,14 +143,15 @@ impl CommandPaths {
 
     /// Checks that every output is writable and overwrites nothing important. No file is modified.
     pub(super) fn check(&self) -> anyhow::Result<()> {
-        for (place, named) in self.0.iter().enumerate() {
+        for (position, named) in self.0.iter().enumerate() {
             let NamedPath { name, path, role } = named;
             if input::is_stdio(path) && matches!(role, OutputFile(_) | Directory | Location) {
                 return Err(UsageError(format!("{name} cannot be `-`: specify a path")).into());
             }
-            if let Some(other) = self.0[..place].iter().find(|other| named.collides_with(other)) {
-                let why = format!("{name} and {} both refer to {}: choose another file", other.name, path.display());
-                return Err(UsageError(why).into());
+            if let Some(other) = self.0[..position].iter().find(|other| named.collides_with(other)) {
+                let message =
+                    format!("{name} and {} both refer to {}: choose another file", other.name, path.display());
+                return Err(UsageError(message).into());
             }
         }
         for NamedPath { name, path, role } in &self.0 {
@@ -210,8 +211,8 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
     let target = durable::link_target(path);
     let directory = durable::parent(&target);
     if !directory.exists() {
-        let why = format!("the directory {} does not exist; create it first", directory.display());
-        return Err(io::Error::new(io::ErrorKind::NotFound, why));
+        let message = format!("the directory {} does not exist; create it first", directory.display());
+        return Err(io::Error::new(io::ErrorKind::NotFound, message));
     }
     // A recording is written beside its destination and then renamed.
     if !path.exists() || signature == RECORDING {
@@ -225,8 +226,8 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
     if start.is_empty() || signature.iter().all(|part| String::from_utf8_lossy(&start).contains(part)) {
         return Ok(());
     }
-    let why = "the file exists and is not earlier output of the same kind; remove it, or choose another name";
-    Err(io::Error::new(io::ErrorKind::AlreadyExists, why))
+    let message = "the file exists and is not earlier output of the same kind; remove it, or choose another name";
+    Err(io::Error::new(io::ErrorKind::AlreadyExists, message))
 }
 
 fn start_of(path: &Path) -> io::Result<Vec<u8>> {

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::Exit;
 use super::lines::{Form, InputLine};
-use super::repeats::Repeats;
+use super::repeats::EventCollapser;
 use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
 use crate::model::{ClusterEventKind, Hosting, Observation, Operation, OperationId, Request};
@@ -28,19 +28,19 @@ use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
 
 /// The capacity of the output queue, in lines.
-const LINES_WAITING: usize = 4_096;
+const QUEUE_CAPACITY: usize = 4_096;
 /// The part of the output queue that is reserved for responses.
-const KEPT_FOR_ANSWERS: usize = 16;
+const RESERVED_FOR_RESPONSES: usize = 16;
 /// The timeout for stopping the cluster, and again for flushing the output, on a normal exit.
-const PATIENCE: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for stopping the cluster after a signal, when the program must exit within a second.
-const HURRY_STOP: Duration = Duration::from_millis(550);
+const INTERRUPTED_STOP_TIMEOUT: Duration = Duration::from_millis(550);
 /// The timeout for flushing the output after a signal.
-const HURRY_WRITE: Duration = Duration::from_millis(200);
+const INTERRUPTED_WRITE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The reason that the session ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ending {
+enum EndReason {
     InputEnded,
     /// The `quit` command has completed.
     Quit,
@@ -59,8 +59,8 @@ where
     R: AsyncBufRead + Send + Unpin + 'static,
     W: AsyncWrite + Send + Unpin + 'static,
 {
-    let (lines, taken) = mpsc::channel(LINES_WAITING);
-    let writer = tokio::spawn(write_lines(output, taken));
+    let (lines, queued) = mpsc::channel(QUEUE_CAPACITY);
+    let writer = tokio::spawn(write_lines(output, queued));
     let (read, commands) = mpsc::channel(1);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as \\xNN between quotes"));
     let first = form.start(&session.view.borrow());
@@ -69,14 +69,14 @@ where
         form,
         lines,
         waiting: None,
-        repeats: Repeats::new(form),
+        repeats: EventCollapser::new(form),
         last_id: 0,
-        last_happened: 0,
+        last_event_number: 0,
         missed: 0,
         failed: false,
-        broken: false,
+        has_violation: false,
     };
-    plain.say(first);
+    plain.print(first);
     let ending = plain.serve(commands, end).await;
     reader.abort();
     plain.finish(ending, writer).await
@@ -85,7 +85,7 @@ where
 /// A command that has been sent and has no response yet.
 struct PendingCommand {
     id: OperationId,
-    asked: InputLine,
+    input_line: InputLine,
     is_quit: bool,
 }
 
@@ -94,34 +94,34 @@ struct Plain {
     form: Form,
     lines: mpsc::Sender<String>,
     waiting: Option<PendingCommand>,
-    repeats: Repeats,
+    repeats: EventCollapser,
     last_id: OperationId,
-    last_happened: u64,
+    last_event_number: u64,
     missed: u64,
     failed: bool,
-    broken: bool,
+    has_violation: bool,
 }
 
 impl Plain {
-    async fn serve(&mut self, mut commands: mpsc::Receiver<Read>, end: impl Future<Output = ()>) -> Ending {
+    async fn serve(&mut self, mut commands: mpsc::Receiver<Read>, end: impl Future<Output = ()>) -> EndReason {
         let mut end = pin!(end);
         let output = self.lines.clone();
         loop {
             tokio::select! {
-                () = &mut end => return Ending::Interrupted,
-                () = output.closed() => return Ending::OutputClosed,
+                () = &mut end => return EndReason::Interrupted,
+                () = output.closed() => return EndReason::OutputClosed,
                 observation = self.session.observations.recv() => match observation {
                     Some(observation) => {
                         if self.observe(observation) {
-                            return Ending::Quit;
+                            return EndReason::Quit;
                         }
                     }
-                    None if matches!(self.waiting, Some(PendingCommand { is_quit: true, .. })) => return Ending::Quit,
-                    None => return Ending::ClusterGone,
+                    None if matches!(self.waiting, Some(PendingCommand { is_quit: true, .. })) => return EndReason::Quit,
+                    None => return EndReason::ClusterGone,
                 },
                 read = next_command(&output, &mut commands), if self.waiting.is_none() => match read {
                     Some(read) => self.begin(read),
-                    None => return Ending::InputEnded,
+                    None => return EndReason::InputEnded,
                 },
             }
         }
@@ -129,27 +129,27 @@ impl Plain {
 
     /// Starts the command on an input line, or prints why the line is rejected.
     fn begin(&mut self, read: Read) {
-        let asked = match read {
-            Read::Line(asked) => asked,
-            Read::Wrong(asked, why) => return self.refuse(&asked, &why),
+        let input_line = match read {
+            Read::Line(input_line) => input_line,
+            Read::Wrong(input_line, message) => return self.refuse(&input_line, &message),
         };
         let grammar = Grammar::new(self.session.commands);
-        let mut words = asked.text.split_whitespace();
+        let mut words = input_line.text.split_whitespace();
         if words.next().is_some_and(|word| word.eq_ignore_ascii_case("help") || word == "?") {
             let about = words.next().unwrap_or_default().to_ascii_lowercase();
-            match self.form.help(&asked, grammar, &about) {
-                Some(help) => self.say(help),
-                None => self.refuse(&asked, "no such command; `help` lists all commands"),
+            match self.form.help(&input_line, grammar, &about) {
+                Some(help) => self.print(help),
+                None => self.refuse(&input_line, "no such command; `help` lists all commands"),
             }
             return;
         }
-        let operation = match grammar.read_line(&asked.text) {
+        let operation = match grammar.read_line(&input_line.text) {
             Ok(Some(operation)) => operation,
             Ok(None) => return,
-            Err(error) => return self.refuse(&asked, &error.sentence),
+            Err(error) => return self.refuse(&input_line, &error.sentence),
         };
-        if let Some(why) = self.unconfirmed(&operation) {
-            return self.refuse(&asked, &why);
+        if let Some(message) = self.unconfirmed(&operation) {
+            return self.refuse(&input_line, &message);
         }
         // With a stopped clock these operations never finish, and would block the `resume` command.
         let takes_time = matches!(
@@ -157,13 +157,13 @@ impl Plain {
             Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }
         );
         if takes_time && self.session.view.borrow().stopped {
-            return self.refuse(&asked, "the cluster's clock is stopped: `resume` first");
+            return self.refuse(&input_line, "the cluster's clock is stopped: `resume` first");
         }
         let is_quit = operation == Operation::Quit;
         self.last_id += 1;
         match self.session.operations.try_send(Request::new(self.last_id, operation)) {
-            Ok(()) => self.waiting = Some(PendingCommand { id: self.last_id, asked, is_quit }),
-            Err(_) => self.refuse(&asked, "the cluster is not accepting commands right now"),
+            Ok(()) => self.waiting = Some(PendingCommand { id: self.last_id, input_line, is_quit }),
+            Err(_) => self.refuse(&input_line, "the cluster is not accepting commands right now"),
         }
     }
 
@@ -178,53 +178,53 @@ impl Plain {
         Some(format!("{count}; to proceed, use `raft-tui ctl {} --confirm {}`", shell_word(&line), shell_word(&wants)))
     }
 
-    fn refuse(&mut self, asked: &InputLine, why: &str) {
+    fn refuse(&mut self, input_line: &InputLine, message: &str) {
         self.failed = true;
-        self.say(self.form.wrong(asked, why));
+        self.print(self.form.wrong(input_line, message));
     }
 
     /// Prints an event or a response. Returns true if `quit` has completed.
     fn observe(&mut self, observation: Observation) -> bool {
         match observation {
-            Observation::Event(happened) => {
+            Observation::Event(cluster_event) => {
                 // A gap in the event numbers means that the session has dropped events.
-                if self.last_happened > 0 {
-                    self.missed += happened.number.saturating_sub(self.last_happened + 1);
+                if self.last_event_number > 0 {
+                    self.missed += cluster_event.number.saturating_sub(self.last_event_number + 1);
                 }
-                self.last_happened = happened.number;
-                if let ClusterEventKind::Node { event, .. } = &happened.what {
-                    self.broken |= matches!(event.kind, EventKind::Violated { .. });
+                self.last_event_number = cluster_event.number;
+                if let ClusterEventKind::Node { event, .. } = &cluster_event.what {
+                    self.has_violation |= matches!(event.kind, EventKind::Violated { .. });
                 }
-                let unix_us = self.session.view.borrow().unix_us_at(happened.at_us);
-                for line in self.repeats.lines(&happened, unix_us) {
-                    self.tell(line);
+                let unix_us = self.session.view.borrow().unix_us_at(cluster_event.at_us);
+                for line in self.repeats.lines(&cluster_event, unix_us) {
+                    self.print_event(line);
                 }
                 false
             }
             Observation::Branch { .. } => false,
             Observation::Answered { id, answer } => {
-                let Some(PendingCommand { asked, is_quit, .. }) = self.waiting.take_if(|command| command.id == id)
+                let Some(PendingCommand { input_line, is_quit, .. }) = self.waiting.take_if(|command| command.id == id)
                 else {
                     return false;
                 };
                 self.failed |= !answer.is_success(self.session.commands);
-                self.say(self.form.answered(&asked, &answer, self.session.commands));
+                self.print(self.form.answered(&input_line, &answer, self.session.commands));
                 is_quit && answer.is_good()
             }
         }
     }
 
     /// Queues the line of an event, or counts the event as missed if the queue is nearly full.
-    fn tell(&mut self, line: String) {
-        if self.lines.capacity() <= KEPT_FOR_ANSWERS {
+    fn print_event(&mut self, line: String) {
+        if self.lines.capacity() <= RESERVED_FOR_RESPONSES {
             self.missed += 1;
         } else {
-            self.say(line);
+            self.print(line);
         }
     }
 
     /// Queues a line. The caller must ensure that the queue has space.
-    fn say(&mut self, line: String) {
+    fn print(&mut self, line: String) {
         if self.missed > 0 && self.lines.capacity() > 1 {
             let missed = self.form.missed(std::mem::take(&mut self.missed));
             // Sending fails only if the output is closed, which ends the session anyway.
@@ -233,39 +233,39 @@ impl Plain {
         let _ = self.lines.try_send(line);
     }
 
-    async fn finish(mut self, ending: Ending, writer: JoinHandle<io::Result<()>>) -> Exit {
-        let (stop_within, write_within) = match ending {
-            Ending::InputEnded | Ending::Quit | Ending::ClusterGone => (PATIENCE, PATIENCE),
-            Ending::Interrupted | Ending::OutputClosed => (HURRY_STOP, HURRY_WRITE),
+    async fn finish(mut self, ending: EndReason, writer: JoinHandle<io::Result<()>>) -> Exit {
+        let (stop_timeout, write_timeout) = match ending {
+            EndReason::InputEnded | EndReason::Quit | EndReason::ClusterGone => (EXIT_TIMEOUT, EXIT_TIMEOUT),
+            EndReason::Interrupted | EndReason::OutputClosed => (INTERRUPTED_STOP_TIMEOUT, INTERRUPTED_WRITE_TIMEOUT),
         };
         match ending {
-            Ending::InputEnded | Ending::Interrupted | Ending::OutputClosed => {
-                if let Some(PendingCommand { asked, .. }) = self.waiting.take() {
-                    self.refuse(&asked, "interrupted before the response arrived");
+            EndReason::InputEnded | EndReason::Interrupted | EndReason::OutputClosed => {
+                if let Some(PendingCommand { input_line, .. }) = self.waiting.take() {
+                    self.refuse(&input_line, "interrupted before the response arrived");
                 }
                 // If the cluster does not stop in time, it ends when the process exits.
-                let _ = timeout(stop_within, self.stop()).await;
+                let _ = timeout(stop_timeout, self.stop()).await;
             }
-            Ending::ClusterGone => {
-                let asked = self.waiting.take().map(|command| command.asked);
-                let asked = asked.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
-                self.refuse(&asked, "the cluster has stopped");
+            EndReason::ClusterGone => {
+                let input_line = self.waiting.take().map(|command| command.input_line);
+                let input_line = input_line.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
+                self.refuse(&input_line, "the cluster has stopped");
             }
-            Ending::Quit => {}
+            EndReason::Quit => {}
         }
         for line in self.repeats.rest() {
-            self.tell(line);
+            self.print_event(line);
         }
-        let Self { lines, failed, broken, .. } = self;
+        let Self { lines, failed, has_violation, .. } = self;
         drop(lines);
-        let written = timeout(write_within, writer).await;
+        let written = timeout(write_timeout, writer).await;
         let broken_pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         match written {
-            _ if broken => Exit::Broken,
+            _ if has_violation => Exit::Broken,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
             _ if failed => Exit::Failed,
             // A closed output is a failure, because the remaining commands were not run.
-            _ if ending == Ending::OutputClosed => Exit::Io,
+            _ if ending == EndReason::OutputClosed => Exit::Io,
             _ => Exit::Fine,
         }
     }
@@ -297,36 +297,37 @@ pub(super) enum Read {
 /// Waits until the output queue has space for a response, and returns the next command. This
 /// function is cancel-safe.
 async fn next_command(output: &mpsc::Sender<String>, commands: &mut mpsc::Receiver<Read>) -> Option<Read> {
-    match output.reserve_many(KEPT_FOR_ANSWERS).await {
-        Ok(room) => drop(room),
+    match output.reserve_many(RESERVED_FOR_RESPONSES).await {
+        Ok(permits) => drop(permits),
         // The caller's `select!` detects the closed output in another branch.
         Err(_) => std::future::pending().await,
     }
     commands.recv().await
 }
 
-/// Sends each input line to `commands`. `other_bytes` is the hint shown for invalid UTF-8.
+/// Sends each input line to `commands`. `encoding_hint` is the hint shown for invalid UTF-8.
 pub(super) async fn read_lines(
     mut input: impl AsyncBufRead + Unpin,
     commands: mpsc::Sender<Read>,
-    other_bytes: &'static str,
+    encoding_hint: &'static str,
 ) {
     let mut bytes = Vec::new();
     for line in 1.. {
         bytes.clear();
-        let asked = |text: &str| InputLine { line, text: text.to_owned() };
+        let input_line = |text: &str| InputLine { line, text: text.to_owned() };
         let read = match (&mut input).take(COMMAND_LINE.bytes + 1).read_until(b'\n', &mut bytes).await {
             Ok(0) => return,
             Ok(_) => match check_line(line, &bytes, COMMAND_LINE).map(str::from_utf8) {
-                Ok(Ok(text)) => Read::Line(asked(text)),
+                Ok(Ok(text)) => Read::Line(input_line(text)),
                 Ok(Err(_)) => Read::Wrong(
-                    asked(&String::from_utf8_lossy(&bytes)),
-                    format!("the line is not UTF-8; {other_bytes}"),
+                    input_line(&String::from_utf8_lossy(&bytes)),
+                    format!("the line is not UTF-8; {encoding_hint}"),
                 ),
-                Err(error) => Read::Wrong(asked("..."), error.to_string()),
+                Err(error) => Read::Wrong(input_line("..."), error.to_string()),
             },
             Err(error) => {
-                let _ = commands.send(Read::Wrong(asked("..."), format!("reading commands failed: {error}"))).await;
+                let _ =
+                    commands.send(Read::Wrong(input_line("..."), format!("reading commands failed: {error}"))).await;
                 return;
             }
         };

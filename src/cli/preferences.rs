@@ -11,7 +11,7 @@ use toml::{Table, Value};
 
 use super::Arguments;
 use super::errors::ConfigError;
-use super::parse::text_of;
+use super::parse::read_settings_file;
 use crate::tui::action::TABLE;
 use crate::tui::keymap::Keymap;
 use crate::tui::{self, TuiOptions};
@@ -46,24 +46,25 @@ pub struct Preferences {
 const KEYS_FILE: &str = "keys.toml";
 
 /// Returns the default paths of the preference files, which may not exist.
-pub(super) fn usual_files() -> Vec<PathBuf> {
-    let folder = crate::util::settings::config_dir(|name| std::env::var(name).ok());
-    folder.iter().flat_map(|folder| [folder.join("config.toml"), folder.join(KEYS_FILE)]).collect()
+pub(super) fn default_paths() -> Vec<PathBuf> {
+    let dir = crate::util::settings::config_dir(|name| std::env::var(name).ok());
+    dir.iter().flat_map(|dir| [dir.join("config.toml"), dir.join(KEYS_FILE)]).collect()
 }
 
 impl Preferences {
     /// Loads the preferences from the default paths, and skips missing files.
     pub fn here() -> Result<Self, ConfigError> {
         let mut all = Self::default();
-        for path in usual_files().into_iter().filter(|path| path.is_file()) {
-            let Self { flags, keymap, problems } = Self::parse(&path, &text_of(&path)?)?;
+        for path in default_paths().into_iter().filter(|path| path.is_file()) {
+            let Self { flags, keymap, problems } = Self::parse(&path, &read_settings_file(&path)?)?;
             all.flags.extend(flags);
             all.problems.extend(problems);
             if all.keymap == Keymap::default() {
                 all.keymap = keymap;
             } else if keymap != Keymap::default() {
-                let why = String::from("config.toml also defines key bindings: keep them in only one of the two files");
-                return Err(ConfigError::Line { path, line: 1, why });
+                let message =
+                    String::from("config.toml also defines key bindings: keep them in only one of the two files");
+                return Err(ConfigError::Line { path, line: 1, why: message });
             }
         }
         Ok(all)
@@ -71,42 +72,42 @@ impl Preferences {
 
     /// Parses `text`, the contents of the preference file at `path`.
     pub fn parse(path: &Path, text: &str) -> Result<Self, ConfigError> {
-        let wrong = |name: &str, why: String| {
-            let is_it =
+        let invalid = |name: &str, message: String| {
+            let is_match =
                 |line: &str| line.split_once('=').is_some_and(|(known, _)| known.trim().trim_matches('"') == name);
-            let line = text.lines().position(is_it).map_or(1, |line| line + 1);
-            ConfigError::Line { path: path.to_owned(), line, why }
+            let line = text.lines().position(is_match).map_or(1, |line| line + 1);
+            ConfigError::Line { path: path.to_owned(), line, why: message }
         };
         let mut table: Table = toml::from_str(text).map_err(|error| {
-            let (line, why) =
+            let (line, message) =
                 crate::util::settings::describe_toml_error(text, &error, |_| Some(String::from("theme = \"nord\"")));
-            ConfigError::Line { path: path.to_owned(), line, why }
+            ConfigError::Line { path: path.to_owned(), line, why: message }
         })?;
         if path.ends_with(KEYS_FILE) && !table.contains_key("keys") {
             table = Table::from_iter([(String::from("keys"), Value::Table(table))]);
         }
-        let mut found = Self::default();
+        let mut preferences = Self::default();
         for (name, value) in &table {
             if let ("keys", Value::Table(keys)) = (name.as_str(), value) {
                 let keys = keys.iter().map(|(action, keys)| Ok((action.as_str(), texts(keys).ok_or(action)?)));
                 let keys: Result<Vec<_>, &String> = keys.collect();
                 let keys = keys.map_err(|action| {
-                    wrong(
+                    invalid(
                         action,
                         format!("`{action}` takes a key or a list of keys: write {action} = [\"x\", \"g x\"]"),
                     )
                 })?;
-                found.keymap = Keymap::with(&keys).map_err(|(action, why)| wrong(&action, why))?;
+                preferences.keymap = Keymap::with(&keys).map_err(|(action, message)| invalid(&action, message))?;
                 let changed: Vec<_> = keys.iter().map(|(action, _)| *action).collect();
-                let problem = |action: &&str| Some(wrong(action, found.keymap.problem(action, &changed)?));
-                found.problems.extend(changed.iter().filter_map(problem));
+                let problem = |action: &&str| Some(invalid(action, preferences.keymap.problem(action, &changed)?));
+                preferences.problems.extend(changed.iter().filter_map(problem));
                 continue;
             }
             let Some((flag, example)) = FLAGS.iter().find(|(flag, _)| flag == name) else {
                 let names: Vec<_> = FLAGS.iter().map(|(flag, _)| *flag).chain(["keys"]).collect();
-                let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
-                let meant = meant.unwrap_or_else(|| format!("expected one of {}", names.join(", ")));
-                return Err(wrong(name, format!("unknown setting `{}`: {meant}", sanitize_str(name))));
+                let suggestion = nearest(name, &names).map(|suggestion| format!("did you mean `{suggestion}`?"));
+                let suggestion = suggestion.unwrap_or_else(|| format!("expected one of {}", names.join(", ")));
+                return Err(invalid(name, format!("unknown setting `{}`: {suggestion}", sanitize_str(name))));
             };
             let value = match value {
                 Value::Boolean(false) if *example == "true" => continue,
@@ -115,7 +116,7 @@ impl Preferences {
                     let (theme, warning) = tui::theme::named_in(path, text);
                     warning.inspect(|warning| super::stdio::warn(warning));
                     let loaded = tui::check(&TuiOptions { theme: theme.clone(), ..TuiOptions::default() });
-                    found.problems.extend(loaded.err().map(|error| wrong(name, error.to_string())));
+                    preferences.problems.extend(loaded.err().map(|error| invalid(name, error.to_string())));
                     Some(theme)
                 }
                 Value::String(text) if *example != "true" => Some(text.clone()),
@@ -126,22 +127,25 @@ impl Preferences {
                     Some(list.join(","))
                 }
                 Value::Integer(number) if *example != "true" => Some(number.to_string()),
-                _ => return Err(wrong(name, format!("`{flag}` has the wrong type: write {flag} = {example}"))),
+                _ => return Err(invalid(name, format!("`{flag}` has the wrong type: write {flag} = {example}"))),
             };
             let line = [Some("raft-tui".to_owned()), Some(format!("--{flag}")), value.clone()];
-            if super::tolerant(Arguments::command()).try_get_matches_from(line.into_iter().flatten()).is_err() {
+            if super::with_lenient_values(Arguments::command())
+                .try_get_matches_from(line.into_iter().flatten())
+                .is_err()
+            {
                 let value = sanitize_str(&value.unwrap_or_default());
-                return Err(wrong(name, format!("`{value}` is not valid for {flag}: write {flag} = {example}")));
+                return Err(invalid(name, format!("`{value}` is not valid for {flag}: write {flag} = {example}")));
             }
-            found.flags.push((flag, value.unwrap_or_else(|| String::from("true"))));
+            preferences.flags.push((flag, value.unwrap_or_else(|| String::from("true"))));
         }
-        Ok(found)
+        Ok(preferences)
     }
 
     /// Sets the preferences as the default values of their flags.
     #[must_use]
     pub(super) fn set_defaults(&self, command: clap::Command) -> clap::Command {
-        let in_one = |command: clap::Command| {
+        let apply = |command: clap::Command| {
             // `sim` ignores the `nodes` preference, because the seed determines the cluster size.
             let is_simulated = command.get_name() == "sim";
             let value = |arg: &clap::Arg| {
@@ -153,7 +157,7 @@ impl Preferences {
                 None => arg,
             })
         };
-        in_one(command).mut_subcommand("attach", in_one).mut_subcommand("replay", in_one).mut_subcommand("sim", in_one)
+        apply(command).mut_subcommand("attach", apply).mut_subcommand("replay", apply).mut_subcommand("sim", apply)
     }
 }
 

@@ -13,63 +13,63 @@ use crate::raft::{NodeId, Term};
 use crate::util::units::clock;
 
 /// A gap of this much cluster time between two events starts a new series.
-const WITHIN_US: u64 = 1_000_000;
+const SERIES_GAP_US: u64 = 1_000_000;
 
 /// A series is printed again each time its count has grown by this factor.
-const GROWS: u64 = 4;
+const PRINT_FACTOR: u64 = 4;
 
 /// The maximum number of series that are tracked at once.
-const SEEN_MAX: usize = 256;
+const SERIES_MAX: usize = 256;
 
 #[derive(Debug)]
-struct Seen {
+struct Series {
     term: Term,
     text: String,
     since_us: u64,
     last_us: u64,
     count: u64,
-    told: u64,
+    printed: u64,
 }
 
-impl Seen {
+impl Series {
     fn line(&mut self) -> Option<String> {
-        if self.count == self.told {
+        if self.count == self.printed {
             return None;
         }
-        self.told = self.count;
+        self.printed = self.count;
         Some(format!("{} {} (no. {} since {})", clock(self.last_us), self.text, self.count, clock(self.since_us)))
     }
 }
 
 /// Formats events as lines, and collapses repetitions.
 #[derive(Debug)]
-pub struct Repeats {
+pub struct EventCollapser {
     form: Form,
     run_states: BTreeMap<NodeId, RunState>,
-    seen: BTreeMap<(NodeId, Vain), Seen>,
+    series: BTreeMap<(NodeId, Vain), Series>,
 }
 
-impl Repeats {
+impl EventCollapser {
     #[must_use]
     pub const fn new(form: Form) -> Self {
-        Self { form, run_states: BTreeMap::new(), seen: BTreeMap::new() }
+        Self { form, run_states: BTreeMap::new(), series: BTreeMap::new() }
     }
 
     /// Returns the lines to print for an event. `unix_us` is the wall-clock time, if known.
-    pub fn lines(&mut self, happened: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
-        let before = match &happened.what {
+    pub fn lines(&mut self, event: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
+        let before = match &event.what {
             ClusterEventKind::RunState { node, run_state } => self.run_states.insert(*node, run_state.clone()),
             _ => None,
         };
-        let line = self.form.happened(happened, before.as_ref(), unix_us);
+        let line = self.form.happened(event, before.as_ref(), unix_us);
         if self.form == Form::Json {
             return line.into_iter().collect();
         }
         let Some(line) = line else { return Vec::new() };
-        if let Some((node, term, vain)) = in_vain(happened) {
-            return self.again(node, term, vain, happened, line);
+        if let Some((node, term, kind)) = in_vain(event) {
+            return self.add_repeat(node, term, kind, event, line);
         }
-        let node = match &happened.what {
+        let node = match &event.what {
             ClusterEventKind::Node { node, .. }
             | ClusterEventKind::RunState { node, .. }
             | ClusterEventKind::Note { node, .. } => Some(*node),
@@ -91,31 +91,32 @@ impl Repeats {
         self.end(None)
     }
 
-    fn again(&mut self, node: NodeId, term: Term, vain: Vain, happened: &ClusterEvent, line: String) -> Vec<String> {
-        let at_us = happened.at_us;
-        if let Some(seen) = self.seen.get_mut(&(node, vain))
-            && seen.term == term
-            && at_us.saturating_sub(seen.last_us) < WITHIN_US
+    fn add_repeat(&mut self, node: NodeId, term: Term, kind: Vain, event: &ClusterEvent, line: String) -> Vec<String> {
+        let at_us = event.at_us;
+        if let Some(series) = self.series.get_mut(&(node, kind))
+            && series.term == term
+            && at_us.saturating_sub(series.last_us) < SERIES_GAP_US
         {
-            seen.count = seen.count + 1;
-            seen.last_us = at_us;
-            seen.text = sentence(happened).unwrap_or_default();
-            let told = if seen.count >= seen.told.saturating_mul(GROWS) { seen.line() } else { None };
-            return told.into_iter().collect();
+            series.count = series.count + 1;
+            series.last_us = at_us;
+            series.text = sentence(event).unwrap_or_default();
+            let printed =
+                if series.count >= series.printed.saturating_mul(PRINT_FACTOR) { series.line() } else { None };
+            return printed.into_iter().collect();
         }
-        let text = sentence(happened).unwrap_or_default();
-        let seen = Seen { term, text, since_us: at_us, last_us: at_us, count: 1, told: 1 };
-        let mut lines = if self.seen.len() < SEEN_MAX { Vec::new() } else { self.end(None) };
-        let former = self.seen.insert((node, vain), seen);
+        let text = sentence(event).unwrap_or_default();
+        let series = Series { term, text, since_us: at_us, last_us: at_us, count: 1, printed: 1 };
+        let mut lines = if self.series.len() < SERIES_MAX { Vec::new() } else { self.end(None) };
+        let former = self.series.insert((node, kind), series);
         lines.extend(former.and_then(|mut former| former.line()));
         lines.push(line);
         lines
     }
 
     fn end(&mut self, node: Option<NodeId>) -> Vec<String> {
-        let of_node = |(of, _): &(NodeId, Vain), _: &mut Seen| node.is_none_or(|node| node == *of);
-        let mut ended: Vec<_> = self.seen.extract_if(.., of_node).map(|(_, seen)| seen).collect();
-        ended.sort_by_key(|seen| seen.last_us);
-        ended.iter_mut().filter_map(Seen::line).collect()
+        let of_node = |(of, _): &(NodeId, Vain), _: &mut Series| node.is_none_or(|node| node == *of);
+        let mut ended: Vec<_> = self.series.extract_if(.., of_node).map(|(_, series)| series).collect();
+        ended.sort_by_key(|series| series.last_us);
+        ended.iter_mut().filter_map(Series::line).collect()
     }
 }

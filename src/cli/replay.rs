@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 
-use super::frontend::LookArguments;
+use super::frontend::AppearanceArguments;
 use super::headless::OutputArguments;
 use super::headless::status::write_status;
 use super::lines::Form;
@@ -60,7 +60,7 @@ pub struct ReplayArguments {
     pub output: OutputArguments,
 
     #[command(flatten)]
-    pub look: LookArguments,
+    pub look: AppearanceArguments,
 }
 
 /// Reads a recording, and warns if damaged parts were skipped.
@@ -74,40 +74,40 @@ pub(super) fn open(file: &Path) -> anyhow::Result<Recording> {
 }
 
 /// Converts traces into a recording, and marks the first safety violation in it.
-fn traced(paths: &[PathBuf]) -> anyhow::Result<Recording> {
+fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     let mut traces = Traces::default();
-    let mut judge = Some(TraceChecker::default());
-    let mut unjudged = None;
+    let mut checker = Some(TraceChecker::default());
+    let mut check_error = None;
     for path in trace_check::files(paths)? {
         let name = sanitize_str(&path.display().to_string());
-        if let Some(judge) = &mut judge {
-            judge.begin_file();
+        if let Some(checker) = &mut checker {
+            checker.begin_file();
         }
-        let wrong = trace_check::each_line(&path, |number, line, is_complete| {
+        let error = trace_check::each_line(&path, |number, line, is_complete| {
             match traces.line(line) {
                 // Ignore a truncated last line, which a killed process leaves behind.
                 Err(_) if !is_complete && number > 1 => return Ok(None),
-                Err(why) => return Ok(Some(format!("{name}:{number}: {why}"))),
+                Err(message) => return Ok(Some(format!("{name}:{number}: {message}"))),
                 Ok(()) => {}
             }
-            match judge.as_mut().map(|judge| judge.line(line)) {
+            match checker.as_mut().map(|checker| checker.line(line)) {
                 Some(Ok(Ok(()))) | None => return Ok(None),
                 Some(Ok(Err(violation))) => traces.broke(violation.to_string()),
-                Some(Err(why)) => unjudged = Some(format!("{name}:{number}: {why}")),
+                Some(Err(message)) => check_error = Some(format!("{name}:{number}: {message}")),
             }
-            judge = None;
+            checker = None;
             Ok(None)
         })?;
-        if let Some(wrong) = wrong {
-            return Err(trace_check::not_a_trace(wrong).into());
+        if let Some(error) = error {
+            return Err(trace_check::not_a_trace(error).into());
         }
     }
-    if let Some(Err(violation)) = judge.map(TraceChecker::finish) {
+    if let Some(Err(violation)) = checker.map(TraceChecker::finish) {
         traces.broke(violation.to_string());
     }
-    if let Some(why) = unjudged {
+    if let Some(message) = check_error {
         // A failure to write to standard error cannot be reported.
-        let _ = writeln!(io::stderr(), "safety properties were not checked: {why}");
+        let _ = writeln!(io::stderr(), "safety properties were not checked: {message}");
     }
     Ok(traces.recording())
 }
@@ -135,7 +135,7 @@ pub(super) fn seek_to(replay: &mut Replay, at: Seek) {
 pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let recording = match &arguments.file {
         Some(file) => open(file)?,
-        None => traced(&arguments.trace)?,
+        None => recording_from_traces(&arguments.trace)?,
     };
     if let Some(file) = &arguments.save {
         recording.save(file)?;
@@ -158,10 +158,10 @@ pub fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::Result<E
     }
     let options = arguments.look.screen();
     crate::tui::check(&options)?;
-    let tell = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         crate::tui::restore();
-        tell(panic);
+        previous_hook(panic);
     }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting threads")?;
     runtime.block_on(crate::tui::replay(recording, options))?;

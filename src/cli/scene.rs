@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use super::Exit;
 use super::drill::{SNAPSHOT_ENTRIES, in_virtual_time, is_file, with_line};
 use super::errors::ConfigError;
-use super::parse::text_of;
+use super::parse::read_settings_file;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::drill::scene::{Scene, catalog, file};
 use crate::engine::native;
@@ -35,7 +35,7 @@ Exit codes: 0 success; 1 a scene got stuck; 64 unknown scene; 78 invalid file.";
 /// The escape sequence that clears the terminal and moves the cursor home.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 /// How often the notes file is checked for changes.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Args)]
 pub struct SceneArguments {
@@ -91,31 +91,32 @@ fn parse(path: &Path, text: &str) -> Result<Scene, ConfigError> {
 
 /// Loads scenes by name or path, or all built-in scenes if the list is empty. If a built-in scene
 /// continues the previous one, both are loaded.
-pub fn find(wanted: &[String]) -> anyhow::Result<Vec<Scene>> {
+pub fn find(requested: &[String]) -> anyhow::Result<Vec<Scene>> {
     let built_in = |(name, text): &(&str, &str)| parse(Path::new(name), text);
-    if wanted.is_empty() {
+    if requested.is_empty() {
         return Ok(catalog::SCENES.iter().map(built_in).collect::<Result<_, _>>()?);
     }
     let mut found: Vec<Scene> = Vec::new();
-    for what in wanted {
-        let path = Path::new(what);
-        if let Some(place) = catalog::SCENES.iter().position(|(name, _)| name == what) {
-            let scene = built_in(&catalog::SCENES[place])?;
-            if scene.continues && place > 0 {
-                let before = built_in(&catalog::SCENES[place - 1])?;
+    for argument in requested {
+        let path = Path::new(argument);
+        if let Some(position) = catalog::SCENES.iter().position(|(name, _)| name == argument) {
+            let scene = built_in(&catalog::SCENES[position])?;
+            if scene.continues && position > 0 {
+                let before = built_in(&catalog::SCENES[position - 1])?;
                 if found.last() != Some(&before) {
                     found.push(before);
                 }
             }
             found.push(scene);
         } else if is_file(path) {
-            found.push(parse(path, &text_of(path)?)?);
+            found.push(parse(path, &read_settings_file(path)?)?);
         } else {
             let names: Vec<_> = catalog::SCENES.iter().map(|(name, _)| *name).collect();
-            let meant = nearest(what, &names).map(|meant| format!("did you mean `{meant}`?"));
-            let meant = meant.unwrap_or_else(|| String::from("see `raft-tui scene list`, or pass a .toml file"));
-            let sentence = format!("there is no scene `{}`: {meant}", sanitize_str(what));
-            return Err(GrammarError { sentence, at: 0 }.into());
+            let suggestion = nearest(argument, &names).map(|suggestion| format!("did you mean `{suggestion}`?"));
+            let suggestion =
+                suggestion.unwrap_or_else(|| String::from("see `raft-tui scene list`, or pass a .toml file"));
+            let message = format!("there is no scene `{}`: {suggestion}", sanitize_str(argument));
+            return Err(GrammarError { sentence: message, at: 0 }.into());
         }
     }
     Ok(found)
@@ -133,14 +134,14 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
         SceneAction::Show { name } if let Some(text) = catalog::text(name) => write!(out, "{text}")?,
         SceneAction::Show { name } => {
             find(std::slice::from_ref(name))?;
-            write!(out, "{}", text_of(Path::new(name))?)?;
+            write!(out, "{}", read_settings_file(Path::new(name))?)?;
         }
         SceneAction::Notes { file } => follow(file, out)?,
         SceneAction::Animate { scenes, seed } => {
             let scenes = find(scenes)?;
             let theme = Theme::built_in("dark", Depth::True);
             let image = simulate(*seed, async |session| animation::record(session, scenes, &theme).await)?;
-            out.write_all(image.map_err(|why| anyhow::anyhow!("a step did not finish: {why}"))?.as_bytes())?;
+            out.write_all(image.map_err(|message| anyhow::anyhow!("a step did not finish: {message}"))?.as_bytes())?;
         }
         SceneAction::Check { scenes, seeds, seed } => {
             let scenes = Arc::new(find(scenes)?);
@@ -169,7 +170,7 @@ pub fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Result<Ex
 fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut shown = None;
     while !super::stdio::is_reader_gone() {
-        let text = text_of(file)?;
+        let text = read_settings_file(file)?;
         // The file is briefly empty while it is being rewritten.
         if !text.is_empty() && shown.as_ref() != Some(&text) {
             let clear = if std::io::stdout().is_terminal() { CLEAR } else { "" };
@@ -178,7 +179,7 @@ fn follow(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
             out.flush()?;
             shown = Some(text);
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }

@@ -10,10 +10,10 @@ use super::Exit;
 use crate::util::signals::{self, Signals};
 
 /// How long the runtime waits at exit for unfinished tasks, such as a read of standard input.
-pub(super) const LEFTOVERS: Duration = Duration::from_millis(50);
+pub(super) const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Returns a future that completes on the next termination signal.
-pub(super) fn end_signal() -> io::Result<impl Future<Output = ()>> {
+pub(super) fn termination_signal() -> io::Result<impl Future<Output = ()>> {
     let mut signals = Signals::listen(signals::TERMINATION_SIGNALS)?;
     Ok(async move {
         signals.next().await;
@@ -59,13 +59,13 @@ impl End {
 
 /// Requests shutdown on the first termination signal. After a second signal or the grace period,
 /// the process exits with the code `forced`.
-pub(super) fn end_of_signals(grace_period: Duration, forced: Exit) -> anyhow::Result<End> {
+pub(super) fn shutdown_on_signal(grace_period: Duration, forced: Exit) -> anyhow::Result<End> {
     let (trigger, end) = End::new();
-    let first = end_signal().context("installing signal handlers")?;
+    let first = termination_signal().context("installing signal handlers")?;
     tokio::spawn(async move {
         first.await;
         trigger.send_replace(true);
-        if let Ok(again) = end_signal() {
+        if let Ok(again) = termination_signal() {
             let _ = tokio::time::timeout(grace_period, again).await;
         }
         // Exit even if the command is blocked on writing its output.

@@ -14,7 +14,7 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 
-use super::frontend::{LookArguments, ShowArguments};
+use super::frontend::{AppearanceArguments, FrontendArguments};
 use super::{Exit, telemetry};
 use crate::check::history::{self, HistoryRecord};
 use crate::check::trace::TraceLine;
@@ -27,21 +27,21 @@ use crate::util::sync::lock;
 use crate::util::text::nearest;
 
 /// A batch with at least this many seeds must hit every coverage point.
-const SEEDS_FOR_ALL_MARKS: u64 = 2_000;
+const SEEDS_FOR_FULL_COVERAGE: u64 = 2_000;
 
 /// The maximum number of runs for shrinking one seed.
 const SHRINKING_RUNS: u64 = 600;
 
 /// How long to search for a seed that detects a mutant.
 #[cfg(feature = "mutants")]
-const MUTANT_TIME: Duration = Duration::from_mins(5);
+const MUTANT_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The limit for the median number of faults that remain after shrinking.
 #[cfg(feature = "mutants")]
-const FAULTS_LEFT: usize = 15;
+const MEDIAN_FAULTS_MAX: usize = 15;
 
 /// How often the progress is shown.
-const PROGRESS: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The kinds of faults to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -130,10 +130,10 @@ pub struct SimArguments {
     pub at: Option<Duration>,
 
     #[command(flatten)]
-    pub look: LookArguments,
+    pub look: AppearanceArguments,
 
     /// Run all mutants, or the named ones, until each is detected (requires `--features mutants`)
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', num_args = 0.., value_parser = variant)]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', num_args = 0.., value_parser = mutant_id)]
     pub mutants: Option<Vec<String>>,
 
     /// Inject only the faults with these numbers (from --shrink)
@@ -150,15 +150,15 @@ pub struct SimArguments {
 }
 
 /// Parses the id or the name of a mutant, and returns its id.
-fn variant(text: &str) -> Result<String, String> {
+fn mutant_id(text: &str) -> Result<String, String> {
     let name = text.trim();
     if let Some(mutant) = CATALOG.iter().find(|mutant| mutant.id == name || mutant.name == name) {
         return Ok(mutant.id.to_owned());
     }
     let known: Vec<_> = CATALOG.iter().map(|mutant| mutant.id).collect();
-    let meant = nearest(name, &known).map(|meant| format!("did you mean `{meant}`?"));
-    let meant = meant.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
-    Err(format!("unknown mutant: {meant}"))
+    let suggestion = nearest(name, &known).map(|suggestion| format!("did you mean `{suggestion}`?"));
+    let suggestion = suggestion.unwrap_or_else(|| format!("expected one of {}", known.join(", ")));
+    Err(format!("unknown mutant: {suggestion}"))
 }
 
 /// Parses a list item as a number, ignoring surrounding whitespace.
@@ -173,7 +173,7 @@ impl SimArguments {
 
     /// Returns the plan for random faults and clients with `--screen`, or `None` if no flag asks
     /// for them.
-    fn drawn(&self) -> Option<SeedPlan> {
+    fn seed_plan(&self) -> Option<SeedPlan> {
         let limits = self.limits();
         let is_wanted = self.profile.is_some() || limits != Limits { nodes: limits.nodes, ..Limits::default() };
         is_wanted.then(|| SeedPlan { profile: self.profile().into(), limits })
@@ -206,13 +206,13 @@ impl SimArguments {
 
 /// Runs the simulations. Results go to `out`, and progress to `err` if it is a terminal.
 pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn Write) -> anyhow::Result<Exit> {
-    let watched = arguments.trace.is_some() || arguments.history.is_some();
-    let variants = arguments.mutants.as_deref();
-    if watched && (arguments.seeds > 1 || arguments.shrink || variants.is_some_and(|names| names.len() != 1)) {
-        let why =
+    let is_recorded = arguments.trace.is_some() || arguments.history.is_some();
+    let mutant_ids = arguments.mutants.as_deref();
+    if is_recorded && (arguments.seeds > 1 || arguments.shrink || mutant_ids.is_some_and(|names| names.len() != 1)) {
+        let message =
             "--trace and --history record one run: use --seed without --seeds or --shrink, and at most one mutant";
         // A failure to write to standard error cannot be reported.
-        let _ = writeln!(err, "raft-tui: {why}");
+        let _ = writeln!(err, "raft-tui: {message}");
         return Ok(Exit::Usage);
     }
     if arguments.trace_messages && !matches!(arguments.trace, Some(Some(_))) {
@@ -222,11 +222,13 @@ pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn
     // Silence the panic hook, because the simulator reports a node's panic as a violation.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
-    let done = match variants {
-        Some(names) if !watched || !cfg!(feature = "mutants") => Ok(museum(arguments, names, out).unwrap_or(Exit::Io)),
-        variant if watched => {
-            choose(variant.and_then(|names| names.first()));
-            watch(arguments, out)
+    let done = match mutant_ids {
+        Some(names) if !is_recorded || !cfg!(feature = "mutants") => {
+            Ok(run_mutants(arguments, names, out).unwrap_or(Exit::Io))
+        }
+        mutant_id if is_recorded => {
+            choose(mutant_id.and_then(|names| names.first()));
+            run_recorded(arguments, out)
         }
         _ => Ok(batch(arguments, out, err).unwrap_or(Exit::Io)),
     };
@@ -235,14 +237,14 @@ pub fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &mut dyn
 }
 
 /// A line writer that stops at the first error and reports it at the end.
-struct Lines {
+struct LineFile {
     what: &'static str,
     name: String,
     file: BufWriter<File>,
     written: io::Result<()>,
 }
 
-impl Lines {
+impl LineFile {
     fn create(what: &'static str, path: &Path) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the {what} {name}"))?;
@@ -262,9 +264,9 @@ impl Lines {
 }
 
 /// Runs one seed, and writes its trace and history.
-fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
+fn run_recorded(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     let started = Instant::now();
-    let open = |what, path: Option<&PathBuf>| path.map(|path| Lines::create(what, path)).transpose();
+    let open = |what, path: Option<&PathBuf>| path.map(|path| LineFile::create(what, path)).transpose();
     let mut trace = open("trace", arguments.trace.as_ref().and_then(Option::as_ref))?;
     let mut history = open("history", arguments.history.as_ref())?;
     let prints = matches!(arguments.trace, Some(None));
@@ -275,8 +277,8 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
             closed = writeln!(out, "{line}");
         }
     };
-    let traced = trace.is_some();
-    let told = history.is_some();
+    let has_trace = trace.is_some();
+    let has_history = history.is_some();
     let mut to_trace = |line: &TraceLine| {
         if let (Some(file), Ok(line)) = (&mut trace, serde_json::to_string(&line.json())) {
             file.line(&line);
@@ -292,10 +294,10 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
     };
     let plan = RunPlan::draw(arguments.seed, arguments.profile().into(), &limits);
     let mut world = World::new(plan, if prints { Some(&mut print) } else { None });
-    if traced {
+    if has_trace {
         world = world.with_node_traces(arguments.trace_messages, &mut to_trace);
     }
-    if told {
+    if has_history {
         world = world.with_history(&mut to_history);
     }
     let report = world.run();
@@ -303,19 +305,19 @@ fn watch(arguments: &SimArguments, out: &mut (dyn Write + Send)) -> anyhow::Resu
         file.finish()?;
     }
     let exit = if report.violation.is_some() { Exit::Broken } else { Exit::Fine };
-    let tell = || -> io::Result<()> {
+    let print_result = || -> io::Result<()> {
         closed?;
         if prints {
             return writeln!(out, "fingerprint {:016x} after {} events", report.fingerprint, report.events);
         }
         if let Some((violation, at_us)) = &report.violation {
-            tell_failure(arguments, out, &report, &violation.to_string(), *at_us, &limits)?;
+            print_failure(arguments, out, &report, &violation.to_string(), *at_us, &limits)?;
         }
-        let mut all = SwarmTotals::default();
-        all.add(report);
-        tell_sum(arguments, out, &all, started.elapsed(), &[])
+        let mut totals = SwarmTotals::default();
+        totals.add(report);
+        print_totals(arguments, out, &totals, started.elapsed(), &[])
     };
-    Ok(tell().map_or(Exit::Io, |()| exit))
+    Ok(print_result().map_or(Exit::Io, |()| exit))
 }
 
 #[cfg(not(feature = "mutants"))]
@@ -329,7 +331,7 @@ fn choose(id: Option<&String>) {
 }
 
 #[cfg(not(feature = "mutants"))]
-fn museum(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
+fn run_mutants(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
     writeln!(out, "this build has no mutants: build with --features mutants")?;
     Ok(Exit::Usage)
 }
@@ -340,7 +342,7 @@ fn museum(_arguments: &SimArguments, _names: &[String], out: &mut dyn Write) -> 
 fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
     let started = Instant::now();
     let end = if arguments.seeds > 1 { arguments.seed.saturating_add(arguments.seeds) } else { u64::MAX };
-    let in_time = || arguments.seeds > 1 || started.elapsed() < MUTANT_TIME;
+    let in_time = || arguments.seeds > 1 || started.elapsed() < MUTANT_TIMEOUT;
     let next = AtomicU64::new(arguments.seed);
     let first = AtomicU64::new(end);
     let limits = arguments.limits();
@@ -367,7 +369,7 @@ fn first_failure(arguments: &SimArguments) -> Option<RunReport> {
 
 /// Runs each mutant until a check detects it.
 #[cfg(feature = "mutants")]
-fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
+fn run_mutants(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io::Result<Exit> {
     use crate::util::mutants;
 
     let mut missed = 0;
@@ -377,11 +379,11 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
         mutants::choose(Some(mutant.name));
         let found = first_failure(arguments).and_then(|report| Some((report.seed, report.violation?.0)));
         let took = started.elapsed().as_secs_f64();
-        let as_named = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
-        missed += u64::from(!as_named);
+        let is_expected = found.as_ref().is_some_and(|(_, violation)| mutant.may_be_found_by(violation.property));
+        missed += u64::from(!is_expected);
         let name = mutant.id;
         let what = mutant.description;
-        let verdict = match (&found, as_named) {
+        let verdict = match (&found, is_expected) {
             (None, _) => "NOT FOUND".to_owned(),
             (Some((seed, violation)), named) => {
                 let by = if named { "found by" } else { "FOUND BY SOMETHING ELSE:" };
@@ -394,7 +396,7 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
             if let Some(shrunk) = swarm::shrink(seed, arguments.profile().into(), &arguments.limits(), SHRINKING_RUNS) {
                 faults.push(shrunk.faults);
                 write!(out, "  in {:.1} s: ", started.elapsed().as_secs_f64())?;
-                tell_shrunk(arguments, out, seed, &shrunk)?;
+                print_shrunk(arguments, out, seed, &shrunk)?;
             }
         }
         mutants::choose(None);
@@ -403,10 +405,10 @@ fn museum(arguments: &SimArguments, names: &[String], out: &mut dyn Write) -> io
     faults.sort_unstable();
     let median = faults.get(faults.len() / 2).copied();
     if let Some(median) = median {
-        writeln!(out, "median faults after shrinking: {median} (limit {FAULTS_LEFT})")?;
+        writeln!(out, "median faults after shrinking: {median} (limit {MEDIAN_FAULTS_MAX})")?;
     }
     writeln!(out, "{missed} not found by the expected check")?;
-    Ok(if missed == 0 && median.is_none_or(|median| median <= FAULTS_LEFT) { Exit::Fine } else { Exit::Failed })
+    Ok(if missed == 0 && median.is_none_or(|median| median <= MEDIAN_FAULTS_MAX) { Exit::Fine } else { Exit::Failed })
 }
 
 fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> io::Result<Exit> {
@@ -416,7 +418,7 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
     let limits = arguments.limits();
     let profile = arguments.profile().into();
     let (sender, results) = mpsc::channel::<RunReport>();
-    let mut all = SwarmTotals::default();
+    let mut totals = SwarmTotals::default();
     std::thread::scope(|scope| -> io::Result<()> {
         for _ in 0..arguments.jobs.min(arguments.seeds) {
             let sender = sender.clone();
@@ -424,9 +426,9 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
             let limits = &limits;
             scope.spawn(move || {
                 loop {
-                    let place = next.fetch_add(1, Ordering::Relaxed);
-                    if place >= arguments.seeds
-                        || sender.send(swarm::run(arguments.seed.wrapping_add(place), profile, limits)).is_err()
+                    let position = next.fetch_add(1, Ordering::Relaxed);
+                    if position >= arguments.seeds
+                        || sender.send(swarm::run(arguments.seed.wrapping_add(position), profile, limits)).is_err()
                     {
                         return;
                     }
@@ -437,12 +439,12 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
         let mut shown = Instant::now();
         for report in results {
             if let Some((violation, at_us)) = &report.violation {
-                tell_failure(arguments, out, &report, &violation.to_string(), *at_us, &limits)?;
+                print_failure(arguments, out, &report, &violation.to_string(), *at_us, &limits)?;
             }
-            all.add(report);
-            if shows_progress && shown.elapsed() >= PROGRESS {
+            totals.add(report);
+            if shows_progress && shown.elapsed() >= PROGRESS_INTERVAL {
                 shown = Instant::now();
-                write!(err, "\r{} ", progress(arguments.seeds, &all, started.elapsed()))?;
+                write!(err, "\r{} ", progress(arguments.seeds, &totals, started.elapsed()))?;
                 err.flush()?;
             }
         }
@@ -452,20 +454,22 @@ fn batch(arguments: &SimArguments, out: &mut dyn Write, err: &mut dyn Write) -> 
         Ok(())
     })?;
     if arguments.shrink {
-        for report in all.failed.iter().take(3) {
+        for report in totals.failed.iter().take(3) {
             if let Some(shrunk) = swarm::shrink(report.seed, profile, &limits, SHRINKING_RUNS) {
-                tell_shrunk(arguments, out, report.seed, &shrunk)?;
+                print_shrunk(arguments, out, report.seed, &shrunk)?;
             }
         }
     }
-    let missing =
-        if arguments.seeds >= SEEDS_FOR_ALL_MARKS && profile == Profile::Everything && limits == Limits::default() {
-            all.coverage.missing()
-        } else {
-            Vec::new()
-        };
-    tell_sum(arguments, out, &all, started.elapsed(), &missing)?;
-    Ok(if !all.failed.is_empty() {
+    let missing = if arguments.seeds >= SEEDS_FOR_FULL_COVERAGE
+        && profile == Profile::Everything
+        && limits == Limits::default()
+    {
+        totals.coverage.missing()
+    } else {
+        Vec::new()
+    };
+    print_totals(arguments, out, &totals, started.elapsed(), &missing)?;
+    Ok(if !totals.failed.is_empty() {
         Exit::Broken
     } else if missing.is_empty() {
         Exit::Fine
@@ -478,21 +482,21 @@ fn per_second(count: u64, elapsed: Duration) -> u64 {
     (count as f64 / elapsed.as_secs_f64().max(1e-3)) as u64
 }
 
-fn progress(seeds: u64, all: &SwarmTotals, elapsed: Duration) -> String {
+fn progress(seeds: u64, totals: &SwarmTotals, elapsed: Duration) -> String {
     let width = 24;
-    let full = (all.seeds * width / seeds.max(1)) as usize;
+    let full = (totals.seeds * width / seeds.max(1)) as usize;
     format!(
         "[{}{}] {} of {seeds} seeds, {} events/s, {} faults/s, {} failed",
         "#".repeat(full),
         ".".repeat(width as usize - full),
-        all.seeds,
-        per_second(all.events, elapsed),
-        per_second(all.faults, elapsed),
-        all.failed.len()
+        totals.seeds,
+        per_second(totals.events, elapsed),
+        per_second(totals.faults, elapsed),
+        totals.failed.len()
     )
 }
 
-fn tell_failure(
+fn print_failure(
     arguments: &SimArguments,
     out: &mut dyn Write,
     report: &RunReport,
@@ -510,7 +514,7 @@ fn tell_failure(
     writeln!(out, "  replay: {replay} --trace, or --screen to watch it")
 }
 
-fn tell_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
+fn print_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
     let replay = arguments.replay(seed, &shrunk.limits);
     if arguments.json {
         let line = json!({"e": "shrunk", "event": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
@@ -526,40 +530,42 @@ fn tell_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk:
     writeln!(out, "  replay: {replay} --trace, or --screen to watch it")
 }
 
-fn tell_sum(
+fn print_totals(
     arguments: &SimArguments,
     out: &mut dyn Write,
-    all: &SwarmTotals,
+    totals: &SwarmTotals,
     elapsed: Duration,
     missing: &[Situation],
 ) -> io::Result<()> {
-    let met = Situation::ALL.iter().filter(|mark| all.coverage.count(**mark) > 0).count();
-    let names: Vec<&str> = missing.iter().map(|mark| mark.name()).collect();
+    let met = Situation::ALL.iter().filter(|situation| totals.coverage.count(**situation) > 0).count();
+    let names: Vec<&str> = missing.iter().map(|situation| situation.name()).collect();
     if arguments.json {
-        let marks: serde_json::Map<String, serde_json::Value> =
-            Situation::ALL.iter().map(|mark| (mark.name().to_owned(), json!(all.coverage.count(*mark)))).collect();
-        let line = json!({"e": "ended", "event": "ended", "version": VERSION, "seeds": all.seeds, "events": all.events, "faults": all.faults,
-            "virtual_s": all.virtual_us / 1_000_000, "answered": all.answered, "failed": all.failed.len(),
-            "elapsed_ms": elapsed.as_millis() as u64, "events_per_second": per_second(all.events, elapsed),
+        let marks: serde_json::Map<String, serde_json::Value> = Situation::ALL
+            .iter()
+            .map(|situation| (situation.name().to_owned(), json!(totals.coverage.count(*situation))))
+            .collect();
+        let line = json!({"e": "ended", "event": "ended", "version": VERSION, "seeds": totals.seeds, "events": totals.events, "faults": totals.faults,
+            "virtual_s": totals.virtual_us / 1_000_000, "answered": totals.answered, "failed": totals.failed.len(),
+            "elapsed_ms": elapsed.as_millis() as u64, "events_per_second": per_second(totals.events, elapsed),
             "marks": marks, "missing": names});
         return writeln!(out, "{line}");
     }
     writeln!(
         out,
         "{} seeds, {} events, {} faults, {} operations, {} s of virtual time in {:.1} s: {} events/s",
-        all.seeds,
-        all.events,
-        all.faults,
-        all.answered,
-        all.virtual_us / 1_000_000,
+        totals.seeds,
+        totals.events,
+        totals.faults,
+        totals.answered,
+        totals.virtual_us / 1_000_000,
         elapsed.as_secs_f64(),
-        per_second(all.events, elapsed)
+        per_second(totals.events, elapsed)
     )?;
     writeln!(out, "{met} of {} coverage points hit", Situation::ALL.len())?;
     if !names.is_empty() {
         writeln!(out, "required coverage points not hit: {}", names.join("; "))?;
     }
-    writeln!(out, "{} seeds failed", all.failed.len())
+    writeln!(out, "{} seeds failed", totals.failed.len())
 }
 
 /// The default number of nodes with `--screen`.
@@ -569,15 +575,15 @@ const DEFAULT_DASHBOARD_NODES: u64 = 5;
 pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     let spec = Spec::new(arguments.nodes.unwrap_or(DEFAULT_DASHBOARD_NODES));
     choose(arguments.mutants.as_ref().and_then(|names| names.first()));
-    let new = || match arguments.drawn() {
-        Some(drawn) => RunScript::of_seed(arguments.seed, drawn, spec.pace),
+    let new = || match arguments.seed_plan() {
+        Some(seed_plan) => RunScript::of_seed(arguments.seed, seed_plan, spec.pace),
         None => RunScript::new(arguments.seed, spec.nodes, spec.pace),
     };
     let mut script = arguments.replay.clone().unwrap_or_else(new);
     if let Some(at) = arguments.at {
         script = script.until(at);
     }
-    let show = ShowArguments {
+    let show = FrontendArguments {
         attachment: crate::tui::attachment::Attachment::default(),
         plain: false,
         json: false,
@@ -599,8 +605,8 @@ pub fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
     };
     let exit = show.run(None, start, || None);
     let runs = runs.get().map(|runs| lock(runs).clone()).unwrap_or_default();
-    for (place, (branch, run)) in runs.iter().enumerate() {
-        let what = if place == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
+    for (position, (branch, run)) in runs.iter().enumerate() {
+        let what = if position == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
         // A failure to write to standard error cannot be reported.
         let _ = writeln!(
             io::stderr(),

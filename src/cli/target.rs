@@ -114,8 +114,8 @@ impl Environment {
     /// Reads the variables of this process.
     #[must_use]
     pub fn here() -> Self {
-        let said = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
-        let text = |name: &str| said(name).filter(|value| !value.is_empty());
+        let variable = |name: &str| env::var_os(name).map(|value| value.to_string_lossy().trim().to_owned());
+        let text = |name: &str| variable(name).filter(|value| !value.is_empty());
         let endpoints = text("RAFT_TUI_ENDPOINTS").unwrap_or_default();
         Self { endpoints: listed(endpoints.split(',')), context: text("RAFT_TUI_CONTEXT") }
     }
@@ -159,15 +159,15 @@ impl ConnectArgs {
             // If both variables are set, the context supplies everything except the addresses.
             name = environment.context.as_ref();
         }
-        let mut found = ClusterTarget { cluster: ClusterContext::default(), context: None };
+        let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None };
         if endpoints.is_empty() || name.is_some() {
             let path = Settings::path()?;
             let settings = Settings::load(&path)?;
             let name = name.or(settings.current.as_ref()).ok_or(TargetError::NoEndpoints)?;
-            found = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
+            target = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
         }
-        found.cluster.endpoints = listed(found.cluster.endpoints.iter().map(String::as_str));
-        let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut found.cluster;
+        target.cluster.endpoints = listed(target.cluster.endpoints.iter().map(String::as_str));
+        let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut target.cluster;
         if !endpoints.is_empty() {
             *to = endpoints;
         }
@@ -177,16 +177,16 @@ impl ConnectArgs {
         if to.is_empty() {
             return Err(TargetError::NoEndpoints.into());
         }
-        if let Some(of_client) = engine_args::from_client_environment(to) {
-            *to = of_client?;
+        if let Some(expanded) = engine_args::from_client_environment(to) {
+            *to = expanded?;
         }
-        self.engine.apply(self.tls_ca.as_ref(), &mut found.cluster);
-        check_cluster(&found.cluster)?;
-        let to = &found.cluster.endpoints;
+        self.engine.apply(self.tls_ca.as_ref(), &mut target.cluster);
+        check_cluster(&target.cluster)?;
+        let to = &target.cluster.endpoints;
         if let Some(lab) = to.iter().find(|endpoint| endpoint.starts_with("lab:")).filter(|_| to.len() > 1) {
-            return Err(TargetError::NoLab(lab.clone()).into());
+            return Err(TargetError::InvalidLab(lab.clone()).into());
         }
-        Ok(found)
+        Ok(target)
     }
 }
 
@@ -242,39 +242,39 @@ impl ClusterTarget {
 
     /// Builds the settings for attaching. Fails if a file is invalid or no token grants the access.
     pub fn spec(&self, choice: TokenChoice) -> anyhow::Result<AttachSpec> {
-        let ClusterContext { endpoints, token_file, tls_ca, access: most, name, .. } = &self.cluster;
+        let ClusterContext { endpoints, token_file, tls_ca, access: access_limit, name, .. } = &self.cluster;
         if let Some((scheme, addresses)) = engine_args::parse_endpoints(endpoints)? {
             let access = self.engine_access(choice)?;
             let options =
                 EngineOptions { access: Some(access), ..engine_args::options(&self.cluster, scheme, addresses)? };
             return Ok(scheme.engine.attach_spec(options));
         }
-        let most = most.map(Access::from);
+        let access_limit = access_limit.map(Access::from);
         let mut spec = AttachSpec::new(Arc::new(Tcp), endpoints.clone());
-        if let (TokenChoice::For(needed), Some(most)) = (choice, most)
-            && needed > most
+        if let (TokenChoice::For(needed), Some(access_limit)) = (choice, access_limit)
+            && needed > access_limit
         {
             let from = self.context.as_ref().map_or_else(String::new, |name| format!(" (context {name})"));
-            let why = format!("this needs {needed} access, but --access limits it to {most}{from}");
-            return Err(NotAllowed(why).into());
+            let message = format!("this needs {needed} access, but --access limits it to {access_limit}{from}");
+            return Err(NotAllowed(message).into());
         }
         if let Some(file) = token_file {
             let tokens = Tokens::read(file)?;
             let best = tokens.holders().iter().max_by_key(|holder| holder.access);
-            let holder = match (choice, most) {
+            let holder = match (choice, access_limit) {
                 (TokenChoice::For(needed), _) => Some(tokens.for_access(needed).ok_or_else(|| {
                     NotAllowed(format!("this needs {needed} access, but no token in {} grants it", file.display()))
                 })?),
-                (TokenChoice::Best, Some(most)) => tokens.for_access(most).or(best),
+                (TokenChoice::Best, Some(access_limit)) => tokens.for_access(access_limit).or(best),
                 (TokenChoice::Best, None) => best,
             };
             if let Some(holder) = holder {
-                spec.access = most.map_or(holder.access, |most| most.min(holder.access));
+                spec.access = access_limit.map_or(holder.access, |access_limit| access_limit.min(holder.access));
                 spec.name.clone_from(&holder.name);
                 spec.token = Some(Arc::new(holder.token.clone()));
             }
-        } else if let Some(most) = most {
-            spec.access = most;
+        } else if let Some(access_limit) = access_limit {
+            spec.access = access_limit;
         }
         if let TokenChoice::For(needed) = choice {
             spec.access = needed;
@@ -301,7 +301,7 @@ pub fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError> {
 pub fn check_endpoint(endpoint: &str) -> Result<(), TargetError> {
     match endpoint.strip_prefix("lab:") {
         Some(nodes) if nodes.parse().is_ok_and(|nodes: u64| (1..=25).contains(&nodes)) => Ok(()),
-        Some(_) => Err(TargetError::NoLab(endpoint.to_owned())),
+        Some(_) => Err(TargetError::InvalidLab(endpoint.to_owned())),
         None => address::check(endpoint, Purpose::Connect).map_err(|_| TargetError::Endpoint(endpoint.to_owned())),
     }
 }

@@ -33,7 +33,7 @@ use crate::util::text::{is_safe, sanitize_str};
 pub const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
 
 /// The capacity of the log queue, in lines. Further lines are dropped and counted.
-const LINES_WAITING: usize = 16_384;
+const QUEUE_CAPACITY: usize = 16_384;
 
 /// An error while setting up logging.
 #[derive(Debug, thiserror::Error)]
@@ -55,16 +55,16 @@ pub enum TelemetryError {
     },
     /// A `tracing` subscriber is already installed.
     #[error("logging was started twice")]
-    Twice,
+    AlreadyStarted,
 }
 
 /// The maximum number of bytes that are buffered before the log file is opened.
-const BYTES_WAITING: usize = 1 << 20;
+const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// The destination of log lines, which is a buffer until the log file is opened.
 #[derive(Debug)]
 enum Sink {
-    Waiting(Vec<u8>),
+    Buffer(Vec<u8>),
     File(LogFile),
 }
 
@@ -103,27 +103,27 @@ impl LogFile {
 }
 
 #[derive(Clone, Debug)]
-struct Shared(Arc<Mutex<Sink>>);
+struct SharedSink(Arc<Mutex<Sink>>);
 
-impl Shared {
+impl SharedSink {
     fn lock(&self) -> MutexGuard<'_, Sink> {
         // Poisoning can be ignored, because no update leaves the sink inconsistent.
         crate::util::sync::lock(&self.0)
     }
 }
 
-impl io::Write for Shared {
+impl io::Write for SharedSink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut *self.lock() {
-            Sink::Waiting(waiting) if waiting.len() + bytes.len() > BYTES_WAITING => Ok(bytes.len()),
-            Sink::Waiting(waiting) => waiting.write(bytes),
+            Sink::Buffer(buffer) if buffer.len() + bytes.len() > BUFFER_BYTES_MAX => Ok(bytes.len()),
+            Sink::Buffer(buffer) => buffer.write(bytes),
             Sink::File(log) => log.write_line(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut *self.lock() {
-            Sink::Waiting(_) => Ok(()),
+            Sink::Buffer(_) => Ok(()),
             Sink::File(log) => log.file.flush(),
         }
     }
@@ -132,7 +132,7 @@ impl io::Write for Shared {
 /// A handle to the logger. Closing or dropping the handle flushes the queued lines.
 #[derive(Debug)]
 pub struct Telemetry {
-    sink: Shared,
+    sink: SharedSink,
     errors: ErrorCounter,
     guard: WorkerGuard,
 }
@@ -141,16 +141,17 @@ impl Telemetry {
     /// Installs the global logger. Lines are buffered in memory until [`Telemetry::open`] is
     /// called.
     pub fn start(level: &Targets) -> Result<Self, TelemetryError> {
-        let sink = Shared(Arc::new(Mutex::new(Sink::Waiting(Vec::new()))));
+        let sink = SharedSink(Arc::new(Mutex::new(Sink::Buffer(Vec::new()))));
         let (writer, guard) = NonBlockingBuilder::default()
             .lossy(true)
-            .buffered_lines_limit(LINES_WAITING)
+            .buffered_lines_limit(QUEUE_CAPACITY)
             .thread_name("log")
             .finish(sink.clone());
         let errors = writer.error_counter();
-        let lines = tracing_subscriber::fmt::layer().with_ansi(false).event_format(OneSafeLine).with_writer(writer);
+        let lines =
+            tracing_subscriber::fmt::layer().with_ansi(false).event_format(SingleLineFormat).with_writer(writer);
         let listening = tracing_subscriber::registry().with(level.clone()).with(DatabaseErrors).with(lines).try_init();
-        listening.map_err(|_| TelemetryError::Twice)?;
+        listening.map_err(|_| TelemetryError::AlreadyStarted)?;
         Ok(Self { sink, errors, guard })
     }
 
@@ -175,19 +176,19 @@ impl Telemetry {
         };
         let mut opened = opened.map_err(failed)?;
         let mut sink = self.sink.lock();
-        if let Sink::Waiting(waiting) = &*sink {
-            opened.write_all(waiting).map_err(failed)?;
+        if let Sink::Buffer(buffer) = &*sink {
+            opened.write_all(buffer).map_err(failed)?;
         }
         *sink = Sink::File(LogFile::new(opened, file));
         Ok(())
     }
 
     /// Flushes the log. After a successful run, the temporary log file is removed.
-    pub fn close(self, all_went_well: bool) {
+    pub fn close(self, succeeded: bool) {
         let Self { sink, guard, .. } = self;
         drop(guard);
         let is_open = matches!(&*sink.lock(), Sink::File(_));
-        if is_open && all_went_well {
+        if is_open && succeeded {
             // The temporary file does not exist if another log file was used.
             let _ = std::fs::remove_file(default_file(None));
         }
@@ -207,22 +208,22 @@ pub(super) fn is_stderr(file: &Path) -> bool {
 
 /// Parses a log filter such as `info` or `warn,raft_tui::node=debug`.
 pub fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
-    let wrong = || TelemetryError::Level { text: sanitize_str(text) };
+    let invalid = || TelemetryError::Level { text: sanitize_str(text) };
     let text = text.replace(' ', "");
     // Reject unknown words, which `Targets` would treat as module names to log in full.
     let is_level = |part: &str| !part.is_empty() && part.parse::<tracing_subscriber::filter::LevelFilter>().is_ok();
-    let is_meant = |part: &str| part.contains('=') || is_level(part);
-    if !text.split(',').all(is_meant) {
-        return Err(wrong());
+    let is_valid = |part: &str| part.contains('=') || is_level(part);
+    if !text.split(',').all(is_valid) {
+        return Err(invalid());
     }
-    text.parse().map_err(|_| wrong())
+    text.parse().map_err(|_| invalid())
 }
 
 /// Returns the default log path: `raft-tui.log` in the data directory, or else a temporary file.
 #[must_use]
 pub fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
-        Some(folder) => folder.join(DEFAULT_NAME),
+        Some(dir) => dir.join(DEFAULT_NAME),
         None => temporary_file(&durable::temp_dir(), geteuid().as_raw()),
     }
 }
@@ -242,17 +243,17 @@ fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
 }
 
 /// How long the temporary log of a failed run is kept.
-const KEPT: Duration = Duration::from_hours(24);
+const RETENTION: Duration = Duration::from_hours(24);
 
 /// Removes this user's old temporary logs whose processes have exited.
-pub fn sweep(folder: &Path) {
-    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+pub fn sweep(dir: &Path) {
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let id = name.to_str().and_then(|name| pid_of_temporary_file(name, geteuid().as_raw()));
         let Some(id) = id.and_then(Pid::from_raw) else { continue };
         let is_old = entry.metadata().is_ok_and(|meta| {
             let age = meta.modified().ok().and_then(|at| at.elapsed().ok());
-            meta.is_file() && meta.uid() == geteuid().as_raw() && age > Some(KEPT)
+            meta.is_file() && meta.uid() == geteuid().as_raw() && age > Some(RETENTION)
         });
         if is_old && test_kill_process(id).is_err() {
             // Cleanup is best-effort.
@@ -266,18 +267,18 @@ pub fn sweep(folder: &Path) {
 /// A panic on that thread also calls `restore`, and prints the log path to standard error. A panic
 /// on another thread is only logged, because it halts just one node.
 pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 'static) {
-    let window = std::thread::current().id();
+    let ui_thread = std::thread::current().id();
     std::panic::set_hook(Box::new(move |panic| {
         let trace = std::backtrace::Backtrace::force_capture();
-        let what = panic.payload_as_str().map_or_else(|| "no message".to_owned(), sanitize_str);
+        let message = panic.payload_as_str().map_or_else(|| "no message".to_owned(), sanitize_str);
         let place = panic.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
-        tracing::error!(%place, %trace, "panic: {what}");
-        if std::thread::current().id() == window {
+        tracing::error!(%place, %trace, "panic: {message}");
+        if std::thread::current().id() == ui_thread {
             restore();
             // A failure to write to standard error cannot be reported.
             let _ = writeln!(
                 io::stderr(),
-                "raft-tui crashed because of a bug: {what}\n  at {place}\n  details are in {}",
+                "raft-tui crashed because of a bug: {message}\n  at {place}\n  details are in {}",
                 sanitize_str(&log_file.to_string_lossy())
             );
         }
@@ -285,9 +286,9 @@ pub fn install_panic_hook(log_file: PathBuf, restore: impl Fn() + Send + Sync + 
 }
 
 /// Formats an event as one sanitized line: `TIME LEVEL target: message key=value`.
-struct OneSafeLine;
+struct SingleLineFormat;
 
-impl<S, N> FormatEvent<S, N> for OneSafeLine
+impl<S, N> FormatEvent<S, N> for SingleLineFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,

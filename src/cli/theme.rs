@@ -52,13 +52,13 @@ enum ThemeAction {
 }
 
 pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let folders = theme::usual_folders(|name| std::env::var(name).ok());
-    let folders: Vec<&Path> = folders.iter().map(AsRef::as_ref).collect();
+    let dirs = theme::usual_folders(|name| std::env::var(name).ok());
+    let dirs: Vec<&Path> = dirs.iter().map(AsRef::as_ref).collect();
     match &arguments.action {
         ThemeAction::List => {
-            for folder in &folders {
-                for name in theme::names_in(folder).into_iter().filter(|name| !is_built_in(name)) {
-                    writeln!(out, "{name:22} {}", folder.join(format!("{name}.toml")).display())?;
+            for dir in &dirs {
+                for name in theme::names_in(dir).into_iter().filter(|name| !is_built_in(name)) {
+                    writeln!(out, "{name:22} {}", dir.join(format!("{name}.toml")).display())?;
                 }
             }
             for (name, text) in BUILT_IN {
@@ -68,17 +68,17 @@ pub fn run(arguments: &ThemeArguments, out: &mut dyn Write) -> anyhow::Result<Ex
             Ok(Exit::Fine)
         }
         ThemeAction::Show { name } => {
-            write!(out, "{}", theme::find(name, &folders)?.1)?;
+            write!(out, "{}", theme::find(name, &dirs)?.1)?;
             Ok(Exit::Fine)
         }
         ThemeAction::Preview { theme } => {
-            let theme = Theme::load(theme, &folders, Depth::detect(|name| std::env::var(name).ok()))?;
+            let theme = Theme::load(theme, &dirs, Depth::detect(|name| std::env::var(name).ok()))?;
             write!(out, "{}", capture::ansi(&preview(&theme)))?;
             Ok(Exit::Fine)
         }
         ThemeAction::Check { theme } => {
-            let (source, _) = theme::find(theme, &folders)?;
-            let theme = Theme::load(theme, &folders, Depth::True)?;
+            let (source, _) = theme::find(theme, &dirs)?;
+            let theme = Theme::load(theme, &dirs, Depth::True)?;
             let found = [theme.warnings.clone(), lint(&theme)].concat();
             for what in &found {
                 writeln!(out, "{what}")?;

@@ -53,28 +53,29 @@ fn apply(table: &mut dyn TableLike, old: &dyn TableLike, new: &dyn TableLike) ->
         let before = old.get(key);
         let is_present = table.contains_key(key);
         match (if is_present { table.get_mut(key) } else { None }, item) {
-            (Some(there), Item::Table(inner)) => {
-                if let Some((there, before)) = there.as_table_like_mut().zip(before.and_then(Item::as_table_like)) {
-                    orphaned += &apply(there, before, inner);
+            (Some(existing), Item::Table(inner)) => {
+                if let Some((existing, before)) = existing.as_table_like_mut().zip(before.and_then(Item::as_table_like))
+                {
+                    orphaned += &apply(existing, before, inner);
                 }
             }
-            (Some(Item::Value(there)), Item::Value(value)) => {
+            (Some(Item::Value(existing)), Item::Value(value)) => {
                 if before.map(ToString::to_string) != Some(item.to_string()) {
-                    let comments = there.decor().clone();
-                    there.clone_from(value);
-                    *there.decor_mut() = comments;
+                    let comments = existing.decor().clone();
+                    existing.clone_from(value);
+                    *existing.decor_mut() = comments;
                 }
             }
-            _ => drop(table.insert(key, unplaced(item))),
+            _ => drop(table.insert(key, without_position(item))),
         }
     }
     orphaned
 }
 
 /// Copies an item without its document position, so that the copy is written after its siblings.
-fn unplaced(item: &Item) -> Item {
+fn without_position(item: &Item) -> Item {
     let Item::Table(table) = item else { return item.clone() };
-    let mut copy: toml_edit::Table = table.iter().map(|(key, item)| (key, unplaced(item))).collect();
+    let mut copy: toml_edit::Table = table.iter().map(|(key, item)| (key, without_position(item))).collect();
     copy.set_implicit(true);
     Item::Table(copy)
 }

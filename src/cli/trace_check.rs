@@ -41,7 +41,7 @@ pub enum TraceCommand {
 
 /// Splits a trace path into its base and its start number, which is 1 for `run.n1` and 2 for
 /// `run.n1.2`.
-fn start_of(path: &Path) -> (PathBuf, u64) {
+fn split_start_number(path: &Path) -> (PathBuf, u64) {
     let number = path.extension().and_then(OsStr::to_str).and_then(|ending| ending.parse().ok());
     number.map_or_else(|| (path.to_owned(), 1), |number| (path.with_extension(""), number))
 }
@@ -62,19 +62,19 @@ pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
             }
         }
     }
-    files.sort_by_cached_key(|path| start_of(path));
+    files.sort_by_cached_key(|path| split_start_number(path));
     files.dedup();
     Ok(files)
 }
 
-pub(super) fn not_a_trace(why: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, why)
+pub(super) fn not_a_trace(message: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Calls `take` with the number, text and completeness of each line, until it returns `Some`.
+/// Calls `visit` with the number, text and completeness of each line, until it returns `Some`.
 pub(super) fn each_line<T>(
     path: &Path,
-    mut take: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,
+    mut visit: impl FnMut(u64, &str, bool) -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<Option<T>> {
     let reading = || format!("reading {}", path.display());
     let mut file = BufReader::new(input::open(path).with_context(reading)?);
@@ -89,7 +89,7 @@ pub(super) fn each_line<T>(
         if line.is_empty() {
             continue;
         }
-        let taken = take(number, &String::from_utf8_lossy(line), is_complete)?;
+        let taken = visit(number, &String::from_utf8_lossy(line), is_complete)?;
         if taken.is_some() {
             return Ok(taken);
         }
@@ -98,10 +98,10 @@ pub(super) fn each_line<T>(
 }
 
 /// Checks one file. If there is a problem, prints it and returns the exit code.
-fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::Result<Option<Exit>> {
+fn read(checker: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::Result<Option<Exit>> {
     let name = sanitize_str(&path.display().to_string());
-    judge.begin_file();
-    each_line(path, |number, line, is_complete| match judge.line(line) {
+    checker.begin_file();
+    each_line(path, |number, line, is_complete| match checker.line(line) {
         Ok(Ok(())) => Ok(None),
         Ok(Err(violation)) => {
             writeln!(out, "{name}:{number}: {violation}")?;
@@ -109,8 +109,8 @@ fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::R
         }
         // Ignore a truncated last line, which a killed process leaves behind.
         Err(_) if !is_complete && number > 1 => Ok(None),
-        Err(why) => {
-            writeln!(out, "{name}:{number}: {why}")?;
+        Err(message) => {
+            writeln!(out, "{name}:{number}: {message}")?;
             Ok(Some(Exit::CorruptData))
         }
     })
@@ -119,13 +119,13 @@ fn read(judge: &mut TraceChecker, path: &Path, out: &mut dyn Write) -> anyhow::R
 /// Checks the traces and prints the result.
 pub fn run(arguments: &TraceArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let TraceCommand::Check { paths } = &arguments.command;
-    let mut judge = TraceChecker::default();
+    let mut checker = TraceChecker::default();
     for path in files(paths)? {
-        if let Some(exit) = read(&mut judge, &path, out)? {
+        if let Some(exit) = read(&mut checker, &path, out)? {
             return Ok(exit);
         }
     }
-    match judge.finish() {
+    match checker.finish() {
         Ok(counts) if counts.lines == 0 => {
             writeln!(out, "no trace found: create one with --trace FILE")?;
             Ok(Exit::CorruptData)

@@ -18,72 +18,72 @@ use crate::check::trace::TraceLine;
 use crate::node::tracer::TraceSink;
 
 /// The capacity of the trace queue, in lines.
-const LINES_WAITING: usize = 1 << 16;
+const QUEUE_CAPACITY: usize = 1 << 16;
 
 /// How often the idle writer checks whether it should stop.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How often the writer checks whether the nodes have started.
-const BEGUN_EVERY: Duration = Duration::from_millis(5);
+const START_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An open trace.
 #[derive(Debug)]
 pub struct TraceFile {
     sink: TraceSink,
     done: Arc<AtomicBool>,
-    begun: Beginning,
+    started: StartSignal,
     thread: JoinHandle<io::Result<()>>,
     name: String,
 }
 
 /// Signals the writer thread that the nodes have started.
 #[derive(Clone, Debug, Default)]
-pub struct Beginning(Arc<AtomicBool>);
+pub struct StartSignal(Arc<AtomicBool>);
 
-impl Beginning {
+impl StartSignal {
     /// Lets the writer truncate the file and start writing.
     pub fn begin(&self) {
         self.0.store(true, Ordering::Release);
     }
 
-    fn has_come(&self) -> bool {
+    fn is_set(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
 }
 
 impl TraceFile {
-    /// Opens `path` without truncating it. Lines are queued until [`Beginning::begin`] is called.
+    /// Opens `path` without truncating it. Lines are queued until [`StartSignal::begin`] is called.
     /// `messages` selects whether Raft messages are traced.
     pub fn open(path: &Path, messages: bool) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
         let file = file.with_context(|| format!("opening the trace {name}"))?;
-        let (lines, waiting) = sync_channel(LINES_WAITING);
+        let (lines, queue) = sync_channel(QUEUE_CAPACITY);
         let sink = TraceSink::new(lines, messages);
         let done = Arc::new(AtomicBool::new(false));
-        let begun = Beginning::default();
+        let started = StartSignal::default();
         let thread = std::thread::Builder::new().name("trace".to_owned()).spawn({
             let sink = sink.clone();
             let done = Arc::clone(&done);
-            let begun = begun.clone();
+            let started = started.clone();
             move || {
-                while !begun.has_come() {
+                while !started.is_set() {
                     if done.load(Ordering::Acquire) {
                         return Ok(());
                     }
-                    std::thread::sleep(BEGUN_EVERY);
+                    std::thread::sleep(START_POLL_INTERVAL);
                 }
                 // Pipes and terminals cannot be truncated.
                 if file.metadata()?.is_file() {
                     file.set_len(0)?;
                 }
                 let mut file = BufWriter::new(file);
-                let written = write_lines(&mut file, &waiting, &done);
+                let written = write_lines(&mut file, &queue, &done);
                 // Also record any lines that were dropped just before the end.
                 written.and_then(|()| write_all(&mut file, &sink.last_gaps())).and_then(|()| file.flush())
             }
         });
-        Ok(Self { sink, done, begun, thread: thread.context("starting threads")?, name })
+        Ok(Self { sink, done, started, thread: thread.context("starting threads")?, name })
     }
 
     /// Returns the sink to which nodes send their trace lines.
@@ -94,8 +94,8 @@ impl TraceFile {
 
     /// Returns the signal to trigger once the nodes have started.
     #[must_use]
-    pub fn beginning(&self) -> Beginning {
-        self.begun.clone()
+    pub fn start_signal(&self) -> StartSignal {
+        self.started.clone()
     }
 
     /// Writes the remaining lines, and returns any write error.
@@ -106,14 +106,14 @@ impl TraceFile {
     }
 }
 
-fn write_lines(file: &mut impl Write, waiting: &Receiver<TraceLine>, done: &AtomicBool) -> io::Result<()> {
+fn write_lines(file: &mut impl Write, queue: &Receiver<TraceLine>, done: &AtomicBool) -> io::Result<()> {
     loop {
         let ends = done.load(Ordering::Acquire);
-        match waiting.recv_timeout(LOOK_EVERY) {
+        match queue.recv_timeout(POLL_INTERVAL) {
             Ok(line) => {
                 write_all(file, &[line])?;
                 // Limit the batch, so that a busy node cannot prevent shutdown.
-                for line in waiting.try_iter().take(LINES_WAITING) {
+                for line in queue.try_iter().take(QUEUE_CAPACITY) {
                     write_all(file, &[line])?;
                 }
                 file.flush()?;

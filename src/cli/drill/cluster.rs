@@ -21,13 +21,13 @@ use crate::util::text::sanitize_str;
 
 /// The margin added to the TTL of faults on an existing cluster. A fault expires after this extra
 /// time if the drill fails to heal it.
-const TTL_MORE: Duration = Duration::from_secs(15);
+const TTL_MARGIN: Duration = Duration::from_secs(15);
 
 /// The one-way delay between simulated nodes, typical of a single data center.
 const SIMULATED_LINK_US: u64 = 200;
 
 /// How long the members of another engine may take to start.
-const STARTS_WITHIN: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the configuration of a new cluster for a drill.
 #[must_use]
@@ -44,13 +44,13 @@ pub fn simulated(spec: Spec) -> Spec {
 
 /// Describes the cluster that the drills will run on, for the first line of output.
 pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
-    if arguments.is_elsewhere() {
-        let found = arguments.endpoints.find()?;
-        let context = found.context.map(|name| format!(" (context {name})")).unwrap_or_default();
-        let kind = if found.cluster.production { "production" } else { "existing" };
+    if arguments.uses_existing_cluster() {
+        let target = arguments.endpoints.find()?;
+        let context = target.context.map(|name| format!(" (context {name})")).unwrap_or_default();
+        let kind = if target.cluster.production { "production" } else { "existing" };
         return Ok(sanitize_str(&format!(
             "running on the {kind} cluster at {}{context}",
-            found.cluster.endpoints.join(",")
+            target.cluster.endpoints.join(",")
         )));
     }
     let nodes = match arguments.local.engine {
@@ -70,7 +70,7 @@ pub(super) async fn open(
     arguments: &RunArguments,
     seed: u64,
 ) -> anyhow::Result<(Session, Guard, DrillSettings)> {
-    if arguments.is_elsewhere() {
+    if arguments.uses_existing_cluster() {
         return attach(drill, arguments).await;
     }
     let spec = spec(arguments.nodes, seed);
@@ -82,7 +82,7 @@ pub(super) async fn open(
         // Wait for the members to report their election timeouts, which scale the drill's
         // durations.
         let _ = tokio::time::timeout(
-            STARTS_WITHIN,
+            STARTUP_TIMEOUT,
             session.view.clone().wait_for(|view| view.nodes.iter().all(|node| node.run_state != RunState::Starting)),
         )
         .await;
@@ -114,12 +114,12 @@ fn unsupported_engine() -> NotAllowed {
 }
 
 async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Session, Guard, DrillSettings)> {
-    let found = arguments.endpoints.find()?;
-    if found.engine().is_some_and(|engine| !engine.supports_hook_drills) {
+    let target = arguments.endpoints.find()?;
+    if target.engine().is_some_and(|engine| !engine.supports_hook_drills) {
         return Err(unsupported_engine().into());
     }
-    let hooks = hooks::allowed(&found, drill, arguments)?;
-    if let Some(EngineDescriptor { name, scheme, .. }) = found.engine() {
+    let hooks = hooks::allowed(&target, drill, arguments)?;
+    if let Some(EngineDescriptor { name, scheme, .. }) = target.engine() {
         if hooks.commands.is_empty() {
             let message = format!(
                 "a drill on a running {name} cluster needs a context with hooks (docs/guide/hooks.md); \
@@ -127,17 +127,17 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
             );
             return Err(NotAllowed(message).into());
         }
-        if found.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
+        if target.cluster.key_prefix.as_ref().is_none_or(String::is_empty) {
             let message = format!("the drill's clients write to {name}: set --key-prefix, for example /raft-tui/");
             return Err(NotAllowed(message).into());
         }
     }
     let ttl_us = drill.steps.iter().map(|step| step.ttl_us).max().unwrap_or(0);
-    let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MORE);
+    let faults_last = FaultsLast::For(Duration::from_micros(ttl_us) + TTL_MARGIN);
     let needs = SessionNeeds { wanted: true, faults_last, ..SessionNeeds::default() };
     let (session, guard) = headless::connect(&arguments.endpoints, needed_access(drill, &hooks), needs).await?;
-    let is_production = found.cluster.production;
-    let environment = variables(&found.cluster, found.context, true);
+    let is_production = target.cluster.production;
+    let environment = variables(&target.cluster, target.context, true);
     Ok((session, guard, DrillSettings { environment, is_production, hooks, ..DrillSettings::default() }))
 }
 
@@ -159,7 +159,7 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
             .map(|address| format!("{}://{address}", if scheme.tls { "https" } else { "http" }))
             .collect();
         let names = scheme.engine.variables;
-        let of_client = [
+        let client_variables = [
             (names.endpoints, Some(urls.join(","))),
             (names.ca, path(&cluster.tls_ca)),
             (names.cert, path(&cluster.tls_cert)),
@@ -169,7 +169,7 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ];
         // On an existing cluster, keep inherited variables, because the drill's own connection uses
         // them too.
-        all.extend(of_client.into_iter().filter(|(_, value)| value.is_some() || !is_attached));
+        all.extend(client_variables.into_iter().filter(|(_, value)| value.is_some() || !is_attached));
     }
     all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

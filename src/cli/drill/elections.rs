@@ -108,7 +108,7 @@ impl Summary {
     fn of(trials: &[ElectionTrial]) -> Self {
         let mut times: Vec<_> = trials.iter().filter_map(|trial| trial.without_leader_us).collect();
         times.sort_unstable();
-        let at = |hundredths: usize| times.get(times.len().saturating_sub(1) * hundredths / 100).copied();
+        let at = |percent: usize| times.get(times.len().saturating_sub(1) * percent / 100).copied();
         Self {
             trials: trials.len() as u64,
             unsettled: (trials.len() - times.len()) as u64,
@@ -140,7 +140,7 @@ struct Document<'a> {
 }
 
 /// Runs the trials in parallel, and returns the results in trial order.
-fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
+fn run_all(settings: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
     let next = AtomicU64::new(0);
     let done = Mutex::new(Vec::new());
     let work = || {
@@ -149,7 +149,7 @@ fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
             if number >= trials {
                 return;
             }
-            let trial = setting.run(number);
+            let trial = settings.run(number);
             lock(&done).push((number, trial));
         }
     };
@@ -168,7 +168,7 @@ fn run_all(setting: &ElectionSettings, trials: u64) -> Vec<ElectionTrial> {
 pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let ElectionsArguments { trials, nodes, failed, latency: latency_us, timeout, tick, prevote, seed, output } =
         arguments;
-    let setting = ElectionSettings {
+    let settings = ElectionSettings {
         seed: *seed,
         nodes: *nodes,
         failed: *failed,
@@ -177,10 +177,10 @@ pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Resul
         tick_us: *tick,
         pre_vote: *prevote == Switch::On,
     };
-    if let Err(sentence) = setting.check() {
-        return Err(crate::model::grammar::GrammarError { sentence, at: 0 }.into());
+    if let Err(message) = settings.check() {
+        return Err(crate::model::grammar::GrammarError { sentence: message, at: 0 }.into());
     }
-    let results = run_all(&setting, *trials);
+    let results = run_all(&settings, *trials);
     let summary = Summary::of(&results);
     let row = |(trial, result): (usize, &ElectionTrial)| {
         let ElectionTrial { without_leader_us, terms, split_votes } = *result;
@@ -196,7 +196,7 @@ pub fn run(arguments: &ElectionsArguments, out: &mut dyn Write) -> anyhow::Resul
         latency_us: *latency_us,
         timeout_us: *timeout,
         tick_us: *tick,
-        pre_vote: setting.pre_vote,
+        pre_vote: settings.pre_vote,
         summary: &summary,
         trials,
     };
@@ -219,7 +219,7 @@ fn write_table(summary: &Summary, out: &mut dyn Write) -> std::io::Result<()> {
     if *unsettled > 0 {
         writeln!(out, "{unsettled} without a leader after two minutes")?;
     }
-    let figures = [
+    let rows = [
         ("shortest", summary.min_us),
         ("mean", summary.mean_us),
         ("median", summary.p50_us),
@@ -228,7 +228,7 @@ fn write_table(summary: &Summary, out: &mut dyn Write) -> std::io::Result<()> {
         ("longest", summary.max_us),
     ];
     writeln!(out, "time without a leader:")?;
-    for (name, us) in figures {
+    for (name, us) in rows {
         writeln!(out, "  {name:<9}{:>8}", us.map_or_else(|| String::from("-"), latency))?;
     }
     Ok(())

@@ -18,16 +18,16 @@ fn journal(context: &str) -> anyhow::Result<PathBuf> {
 }
 
 /// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
-pub(super) fn allowed(found: &ClusterTarget, drill: &Drill, arguments: &RunArguments) -> anyhow::Result<Hooks> {
-    let Some(context) = found.context.as_ref().filter(|_| !found.cluster.hooks.is_empty()) else {
+pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArguments) -> anyhow::Result<Hooks> {
+    let Some(context) = target.context.as_ref().filter(|_| !target.cluster.hooks.is_empty()) else {
         return Ok(Hooks::default());
     };
     let hooks = Hooks {
-        commands: found.cluster.hooks.clone(),
-        members: found.cluster.members.clone(),
+        commands: target.cluster.hooks.clone(),
+        members: target.cluster.members.clone(),
         journal: journal(context)?,
     };
-    let why = match HookLease::left_over(&hooks.journal).map_err(NotAllowed)? {
+    let message = match HookLease::left_over(&hooks.journal).map_err(NotAllowed)? {
         Some(HookLease { call, .. }) => format!(
             "an earlier drill did not confirm that `{}` was undone. `raft-tui drill undo --context {context}` runs `{}`",
             sanitize_str(&call.fault),
@@ -38,12 +38,12 @@ pub(super) fn allowed(found: &ClusterTarget, drill: &Drill, arguments: &RunArgum
         None if !arguments.endpoints.endpoints.is_empty() => {
             "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
         }
-        None if found.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON => {
+        None if target.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON => {
             return Ok(hooks);
         }
         None => format!("running the hooks of context {context} requires --access chaos and --arm REASON"),
     };
-    Err(NotAllowed(why).into())
+    Err(NotAllowed(message).into())
 }
 
 pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -56,6 +56,6 @@ pub(super) fn undo(context: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     writeln!(out, "running {}", hooks::print(&lease.call.undo))?;
     let undone = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(lease.undo());
     let file = journal(context)?;
-    undone.map_err(|why| anyhow::anyhow!("{why}. If you undo `{fault}` by hand, remove {}", file.display()))?;
+    undone.map_err(|message| anyhow::anyhow!("{message}. If you undo `{fault}` by hand, remove {}", file.display()))?;
     Ok(writeln!(out, "`{fault}` is undone")?)
 }

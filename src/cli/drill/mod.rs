@@ -22,7 +22,7 @@ use super::contexts::ClusterContext;
 use super::engine_args::LocalEngineArguments;
 use super::errors::ConfigError;
 use super::headless::{End, Endpoints, Output, OutputArguments};
-use super::parse::text_of;
+use super::parse::read_settings_file;
 use super::{Exit, engine_args, stdio};
 use crate::drill::report::text;
 use crate::drill::{Drill, DrillFileError, DrillReport, DrillSettings, DrillVerdict, SuiteReport, catalog, file};
@@ -36,7 +36,7 @@ use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
 pub use cluster::{simulated, spec};
 use elections::ElectionsArguments;
-pub use reports::keep_report;
+pub use reports::save_report;
 use reports::write_files;
 
 /// The examples at the end of `--help`.
@@ -51,13 +51,13 @@ pub const EXAMPLE: &str = "Examples:
 Exit codes: 0 held; 1 broke; 6 aborted; 7 inconclusive; 70 violated; 77 refused.";
 
 /// The default size of a new cluster.
-const NODES: u64 = 5;
+const DEFAULT_NODES: u64 = 5;
 
 /// The default value of `--arm`. Running hooks requires a different reason.
 const DEFAULT_REASON: &str = "raft-tui drill";
 
 /// The question that a teaching suite asks before each drill.
-const PREDICT: &str = "What will happen? Which node will lead, and how many writes will fail?";
+const PREDICTION_PROMPT: &str = "What will happen? Which node will lead, and how many writes will fail?";
 
 /// The maximum number of buffered lines of terminal input.
 const LINES_MAX: usize = 16;
@@ -67,10 +67,10 @@ const LINES_MAX: usize = 16;
 pub(super) const SNAPSHOT_ENTRIES: u64 = 100;
 
 /// How long a drill may take after a signal to heal its faults and compute its verdict.
-const AFTER_SIGNAL: Duration = Duration::from_mins(1);
+const SIGNAL_GRACE: Duration = Duration::from_mins(1);
 
 /// How long to wait for the cluster to shut down.
-const CLOSING: Duration = Duration::from_secs(6);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug, Args)]
 pub struct DrillArguments {
@@ -127,7 +127,7 @@ pub struct RunArguments {
     pub local: LocalEngineArguments,
 
     /// Number of nodes in the new cluster
-    #[arg(long, short = 'n', value_name = "1..25", default_value_t = NODES, value_parser = clap::value_parser!(u64).range(1..=25))]
+    #[arg(long, short = 'n', value_name = "1..25", default_value_t = DEFAULT_NODES, value_parser = clap::value_parser!(u64).range(1..=25))]
     pub nodes: u64,
 
     /// Random seed [default: from the drill file, or random]
@@ -168,18 +168,21 @@ pub struct RunArguments {
 
 impl RunArguments {
     /// Returns whether the command line names an existing cluster.
-    const fn is_elsewhere(&self) -> bool {
+    const fn uses_existing_cluster(&self) -> bool {
         !self.endpoints.endpoints.is_empty()
             || self.endpoints.connect.context.is_some()
             || self.endpoints.connect.engine.preset.is_some()
     }
 
     fn suite(&self, reports: Vec<DrillReport>, not_run: Vec<String>) -> SuiteReport {
-        SuiteReport { command: self.again(&reports), ..SuiteReport::new(self.what.clone(), reports).cut_short(not_run) }
+        SuiteReport {
+            command: self.repeat_command(&reports),
+            ..SuiteReport::new(self.what.clone(), reports).cut_short(not_run)
+        }
     }
 
     /// Returns the command line that repeats this run. For a single drill, it includes the seed.
-    fn again(&self, drills: &[DrillReport]) -> String {
+    fn repeat_command(&self, drills: &[DrillReport]) -> String {
         let connect = &self.endpoints.connect;
         let mut given = ClusterContext::default();
         connect.engine.apply(connect.tls_ca.as_ref(), &mut given);
@@ -197,7 +200,7 @@ impl RunArguments {
             ("--access", connect.access.as_ref().and_then(choice_name)),
             ("--arm", (self.arm != DEFAULT_REASON).then(|| self.arm.clone())),
             ("--timeout", self.endpoints.timeout.map(|timeout| exact_duration(timeout.as_micros() as u64))),
-            ("--nodes", (self.nodes != NODES).then(|| self.nodes.to_string())),
+            ("--nodes", (self.nodes != DEFAULT_NODES).then(|| self.nodes.to_string())),
             ("--repeat", (self.repeat > 1).then(|| self.repeat.to_string())),
             ("--seed", self.seed.or(only).map(|seed| seed.to_string())),
         ];
@@ -237,68 +240,70 @@ pub fn parse(path: &Path, text: &str) -> Result<Drill, ConfigError> {
 /// the built-in files in `known`.
 pub(super) fn with_line(path: &Path, text: &str, error: DrillFileError, known: &[(&str, &str)]) -> ConfigError {
     let example = |name: &str| {
-        let is_it = |line: &&str| line.split_once('=').is_some_and(|(known, _)| known.trim() == name);
-        known.iter().find_map(|(_, text)| text.lines().find(is_it)).map(str::to_owned)
+        let is_match = |line: &&str| line.split_once('=').is_some_and(|(known, _)| known.trim() == name);
+        known.iter().find_map(|(_, text)| text.lines().find(is_match)).map(str::to_owned)
     };
-    let (line, why) = match error {
+    let (line, message) = match error {
         DrillFileError::Toml(error) => describe_toml_error(text, &error, example),
-        DrillFileError::Value { at, why } => (text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1, why),
+        DrillFileError::Value { at, why: message } => {
+            (text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1, message)
+        }
     };
-    ConfigError::Line { path: path.to_owned(), line, why }
+    ConfigError::Line { path: path.to_owned(), line, why: message }
 }
 
 /// Reads a drill file. A missing file is reported as a usage error.
-fn text_of_file(path: &Path) -> anyhow::Result<String> {
-    match text_of(path) {
+fn read_drill_text(path: &Path) -> anyhow::Result<String> {
+    match read_settings_file(path) {
         Err(ConfigError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-            Err(no_drill(format!("there is no file `{}`", sanitize_str(&path.display().to_string()))))
+            Err(not_found(format!("there is no file `{}`", sanitize_str(&path.display().to_string()))))
         }
         read => Ok(read?),
     }
 }
 
-fn no_drill(sentence: String) -> anyhow::Error {
-    GrammarError { sentence, at: 0 }.into()
+fn not_found(message: String) -> anyhow::Error {
+    GrammarError { sentence: message, at: 0 }.into()
 }
 
 fn read(path: &Path) -> anyhow::Result<Drill> {
-    Ok(parse(path, &text_of_file(path)?)?)
+    Ok(parse(path, &read_drill_text(path)?)?)
 }
 
 /// Returns whether an argument is a file path rather than the name of a built-in item.
-pub(super) fn is_file(what: &Path) -> bool {
-    input::is_stdio(what) || what.exists() || what.extension().is_some()
+pub(super) fn is_file(argument: &Path) -> bool {
+    input::is_stdio(argument) || argument.exists() || argument.extension().is_some()
 }
 
 /// Loads the drills for an argument, which is a drill name, a suite name or a file path.
-fn find(what: &str) -> anyhow::Result<Vec<Drill>> {
+fn find(argument: &str) -> anyhow::Result<Vec<Drill>> {
     let built_in = |name: &str| parse(Path::new(name), catalog::text(name).unwrap_or_default());
-    if let Some(suite) = catalog::suite(what) {
+    if let Some(suite) = catalog::suite(argument) {
         let drill = |name: &&str| {
             let mut drill = built_in(name)?;
             drill.steps.iter_mut().for_each(|step| step.manual |= suite.pauses);
             if suite.pauses {
-                drill.ask.get_or_insert_with(|| PREDICT.to_owned());
+                drill.ask.get_or_insert_with(|| PREDICTION_PROMPT.to_owned());
             }
             Ok(drill)
         };
         return suite.drills.iter().map(drill).collect();
     }
-    if catalog::text(what).is_some() {
-        return Ok(vec![built_in(what)?]);
+    if catalog::text(argument).is_some() {
+        return Ok(vec![built_in(argument)?]);
     }
-    if is_file(Path::new(what)) {
-        return Ok(vec![read(Path::new(what))?]);
+    if is_file(Path::new(argument)) {
+        return Ok(vec![read(Path::new(argument))?]);
     }
     let suites = catalog::SUITES.iter().map(|suite| suite.name);
     let names: Vec<_> = catalog::DRILLS.iter().map(|(name, _)| *name).chain(suites).collect();
-    let meant = nearest(what, &names).map(|meant| format!("did you mean `{meant}`?"));
-    let meant = meant.unwrap_or_else(|| "see `raft-tui drill list`, or pass a .toml file".to_owned());
-    Err(no_drill(format!("there is no drill `{}`: {meant}", sanitize_str(what))))
+    let suggestion = nearest(argument, &names).map(|suggestion| format!("did you mean `{suggestion}`?"));
+    let suggestion = suggestion.unwrap_or_else(|| "see `raft-tui drill list`, or pass a .toml file".to_owned());
+    Err(not_found(format!("there is no drill `{}`: {suggestion}", sanitize_str(argument))))
 }
 
 /// Prints the name and the hypothesis of a built-in drill.
-fn listed(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print_summary(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     let drill = parse(Path::new(name), catalog::text(name).unwrap_or_default())?;
     Ok(writeln!(out, "{name:<18}{}", drill.hypothesis)?)
 }
@@ -308,15 +313,15 @@ fn show(name: &str, out: &mut dyn Write) -> anyhow::Result<()> {
         return Ok(write!(out, "{text}")?);
     }
     if let Some(suite) = catalog::suite(name) {
-        return suite.drills.iter().try_for_each(|drill| listed(drill, out));
+        return suite.drills.iter().try_for_each(|drill| print_summary(drill, out));
     }
     // Validate the argument first, so that an unknown name gets a suggestion.
     find(name)?;
-    Ok(write!(out, "{}", text_of_file(Path::new(name))?)?)
+    Ok(write!(out, "{}", read_drill_text(Path::new(name))?)?)
 }
 
 fn list(out: &mut dyn Write) -> anyhow::Result<()> {
-    catalog::DRILLS.iter().try_for_each(|(name, _)| listed(name, out))?;
+    catalog::DRILLS.iter().try_for_each(|(name, _)| print_summary(name, out))?;
     writeln!(out)?;
     for suite in catalog::SUITES {
         writeln!(out, "{:<18}{}", suite.name, suite.about)?;
@@ -331,12 +336,12 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
         DrillCommand::Check { files } => {
             for path in files {
                 let drill = read(path)?;
-                if let Some((why, about)) = drill.impossibility() {
-                    let text = text_of_file(path)?;
+                if let Some((message, about)) = drill.impossibility() {
+                    let text = read_drill_text(path)?;
                     // Prefer a quoted match, because the text may also appear in the hypothesis or
                     // a comment.
                     let at = text.find(&format!("\"{about}\"")).or_else(|| text.find(&about)).unwrap_or(0);
-                    return Err(with_line(path, &text, DrillFileError::Value { at, why }, &[]).into());
+                    return Err(with_line(path, &text, DrillFileError::Value { at, why: message }, &[]).into());
                 }
                 let steps = crate::util::units::counted(drill.steps.len(), "step", "steps");
                 writeln!(out, "{}: {}, {steps}", path.display(), drill.name)?;
@@ -351,20 +356,20 @@ pub fn run(arguments: &DrillArguments, out: &mut dyn Write, err: &mut (dyn Write
 
 fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write + Send)) -> anyhow::Result<Exit> {
     let drills = find(&arguments.what)?;
-    if let Some(folder) = &arguments.report {
+    if let Some(dir) = &arguments.report {
         // Check the report directory before any fault is injected.
-        reports::create_directory(folder).with_context(|| format!("creating {}", folder.display()))?;
-        reports::check_files(folder)?;
+        reports::create_directory(dir).with_context(|| format!("creating {}", dir.display()))?;
+        reports::check_files(dir)?;
     }
     writeln!(err, "{}", cluster::describe(arguments)?)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
     let end = {
         let _entered = runtime.enter();
-        super::shutdown::end_of_signals(AFTER_SIGNAL, Exit::Aborted)?
+        super::shutdown::shutdown_on_signal(SIGNAL_GRACE, Exit::Aborted)?
     };
     let running = run_each(&drills, arguments, out, err, &end);
     let reports = if arguments.simulated { in_virtual_time(running)? } else { runtime.block_on(running) };
-    runtime.shutdown_timeout(super::shutdown::LEFTOVERS);
+    runtime.shutdown_timeout(super::shutdown::RUNTIME_SHUTDOWN_TIMEOUT);
     let (reports, not_run) = reports?;
     let suite = arguments.suite(reports, not_run);
     match arguments.output.output {
@@ -378,8 +383,8 @@ fn run_all(arguments: &RunArguments, out: &mut dyn Write, err: &mut (dyn Write +
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&suite)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&suite)?)?,
     }
-    if let Some(folder) = &arguments.report {
-        write_files(folder, &suite)?;
+    if let Some(dir) = &arguments.report {
+        write_files(dir, &suite)?;
     }
     Ok(suite.verdict.into())
 }
@@ -404,8 +409,9 @@ async fn run_each(
     // An inconclusive drill that has run a step may have left its fault active.
     let is_unclear = |last: &DrillReport| last.verdict == DrillVerdict::Inconclusive && !last.steps.is_empty();
     // Inject no further faults into an existing cluster that a drill may have harmed.
-    let harmed =
-        |last: &DrillReport| arguments.is_elsewhere() && (last.verdict >= DrillVerdict::Aborted || is_unclear(last));
+    let harmed = |last: &DrillReport| {
+        arguments.uses_existing_cluster() && (last.verdict >= DrillVerdict::Aborted || is_unclear(last))
+    };
     while let Some((drill, run)) = runs.get(reports.len()).copied() {
         if end.has_come() || reports.last().is_some_and(harmed) {
             break;
@@ -423,7 +429,7 @@ async fn run_each(
         };
         let report = match run_one(drill, run, arguments, &save, err, end).await {
             Ok(report) => report,
-            Err(error) => not_begun(drill, arguments, &reports, error)?,
+            Err(error) => failed_start_report(drill, arguments, &reports, error)?,
         };
         if arguments.output.output == Output::Table {
             writeln!(out, "{}", text::drill(&report))?;
@@ -437,7 +443,7 @@ async fn run_each(
 
 /// Builds the report of a drill that could not start. For the first drill, errors other than an
 /// unreachable cluster or denied access indicate wrong settings, and are returned instead.
-fn not_begun(
+fn failed_start_report(
     drill: &Drill,
     arguments: &RunArguments,
     before: &[DrillReport],
@@ -467,7 +473,7 @@ async fn run_one(
     if arguments.simulated {
         writeln!(err, "to repeat this run: --seed {seed}")?;
     }
-    let (session, guard, of_cluster) = cluster::open(drill, arguments, seed).await?;
+    let (session, guard, cluster_settings) = cluster::open(drill, arguments, seed).await?;
     let recorder = arguments.report.as_ref().map(|_| Arc::new(Mutex::new(SessionRecorder::new(KEPT_BYTES))));
     let settings = DrillSettings {
         seed,
@@ -476,37 +482,38 @@ async fn run_one(
         reason: format!("{}: {}", arguments.arm, drill.name),
         confirmed: arguments.yes,
         patience: arguments.endpoints.patience(),
-        lines: (of_cluster.is_production || drill.ask.is_some() || drill.steps.iter().any(|step| step.manual))
-            .then(typed)
+        lines: (cluster_settings.is_production || drill.ask.is_some() || drill.steps.iter().any(|step| step.manual))
+            .then(terminal_lines)
             .flatten(),
         guess: arguments.guess.clone(),
         recorder: recorder.clone(),
         confirmed_name: arguments.confirm.clone(),
         partial: arguments.report.as_ref().map(|_| Arc::new(watch::Sender::new(DrillReport::blank(drill, seed)))),
-        ..of_cluster
+        ..cluster_settings
     };
     let end = end.clone();
     let interrupt = Box::pin(async move { end.came().await });
-    let mut tell = |line: &str| {
+    let mut on_progress = |line: &str| {
         if let Some(partial) = &settings.partial {
             save(partial.borrow().clone());
         }
         // A failure to write to standard error cannot be reported.
         let _ = writeln!(err, "{line}");
     };
-    let mut report = crate::drill::run(session, drill, &settings, &mut tell, interrupt).await;
-    let trouble = tokio::time::timeout(CLOSING, guard.ended()).await;
-    if trouble == Ok(Some(HaltReason::Violation)) && report.verdict != DrillVerdict::Violated {
+    let mut report = crate::drill::run(session, drill, &settings, &mut on_progress, interrupt).await;
+    let halt_reason = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
+    if halt_reason == Ok(Some(HaltReason::Violation)) && report.verdict != DrillVerdict::Violated {
         report.verdict = DrillVerdict::Violated;
         report.reason = String::from("a node stopped because of a safety violation");
     }
-    if let Some((folder, recorder)) = arguments.report.as_ref().zip(recorder) {
-        let plain: String = drill.name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '-' }).collect();
-        let file = if run == 0 { format!("{plain}.rtd") } else { format!("{plain}.{}.rtd", run + 1) };
+    if let Some((dir, recorder)) = arguments.report.as_ref().zip(recorder) {
+        let file_stem: String =
+            drill.name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '-' }).collect();
+        let file = if run == 0 { format!("{file_stem}.rtd") } else { format!("{file_stem}.{}.rtd", run + 1) };
         let recording = lock(&recorder).recording();
         report.notes.extend(lock(&recorder).truncation_note());
         // A recording that cannot be saved must not prevent the verdict from being reported.
-        match reports::save_recording(&recording, &folder.join(&file)) {
+        match reports::save_recording(&recording, &dir.join(&file)) {
             Ok(()) => report.recording = Some(file),
             Err(error) => stdio::warn(&super::errors::with_causes(&error)),
         }
@@ -516,14 +523,14 @@ async fn run_one(
 
 /// Returns a channel of the lines that the user types, or `None` if standard input is not a
 /// terminal.
-fn typed() -> Option<broadcast::Sender<String>> {
+fn terminal_lines() -> Option<broadcast::Sender<String>> {
     /// All drills share one thread that reads standard input.
     static LINES: OnceLock<broadcast::Sender<String>> = OnceLock::new();
     let read = || {
         let lines = broadcast::Sender::new(LINES_MAX);
-        let told = lines.clone();
+        let sender = lines.clone();
         // Lines are discarded while no drill is waiting for input.
-        std::thread::spawn(move || io::stdin().lines().map_while(Result::ok).for_each(|line| drop(told.send(line))));
+        std::thread::spawn(move || io::stdin().lines().map_while(Result::ok).for_each(|line| drop(sender.send(line))));
         lines
     };
     io::stdin().is_terminal().then(|| LINES.get_or_init(read).clone())

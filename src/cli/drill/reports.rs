@@ -28,13 +28,13 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Saves the report of a drill that was run from the dashboard, and returns its directory.
-pub fn keep_report(suite: &SuiteReport) -> Result<PathBuf, String> {
+pub fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let at = suite.drills.first().and_then(|drill| drill.at.clone()).unwrap_or_default();
     let digits: String = at.chars().filter(char::is_ascii_digit).take(14).collect();
-    let folder = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", suite.name));
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder);
-    let written = made.context("creating the directory").and_then(|()| write_files(&folder, suite));
-    written.map(|()| folder).map_err(|error| format!("the report could not be written: {error:#}"))
+    let dir = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", suite.name));
+    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+    let written = made.context("creating the directory").and_then(|()| write_files(&dir, suite));
+    written.map(|()| dir).map_err(|error| format!("the report could not be written: {error:#}"))
 }
 
 /// Refuses a directory in which the report would replace another program's file.
@@ -58,7 +58,7 @@ pub(super) fn save_recording(recording: &Recording, path: &Path) -> anyhow::Resu
 }
 
 /// Writes all report files. Each is replaced atomically, so a crash leaves the previous version.
-pub(super) fn write_files(folder: &Path, suite: &SuiteReport) -> anyhow::Result<()> {
+pub(super) fn write_files(dir: &Path, suite: &SuiteReport) -> anyhow::Result<()> {
     let json = serde_json::to_string_pretty(suite)? + "\n";
     for (name, text) in [
         ("drill.html", html::page(suite)),
@@ -66,8 +66,8 @@ pub(super) fn write_files(folder: &Path, suite: &SuiteReport) -> anyhow::Result<
         ("drill.json", json),
         ("junit.xml", junit::document(suite)),
     ] {
-        let path = folder.join(name);
-        let new = folder.join(format!(".{name}.new"));
+        let path = dir.join(name);
+        let new = dir.join(format!(".{name}.new"));
         let written =
             fs::write(&new, text).and_then(|()| follow_umask(&new, 0o666)).and_then(|()| fs::rename(&new, &path));
         written.with_context(|| format!("writing {}", path.display()))?;

@@ -43,10 +43,10 @@ With --sysexits they are 0, 3, 4 and 5, plus 64 for an invalid command line and
 const LEASE_READS: &str = "lease reads can be stale if clock speeds differ by more than 20%";
 
 /// The minimum time to wait for an election to finish before reporting it.
-const ELECTION: Duration = Duration::from_secs(1);
+const MIN_ELECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// How often to check whether an election has finished.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct CheckArguments {
@@ -103,13 +103,13 @@ fn free_space(text: &str) -> Result<u64, values::ValueError> {
 
 impl CheckArguments {
     fn limits(&self) -> UpkeepLimits {
-        let usual = UpkeepLimits::default();
+        let defaults = UpkeepLimits::default();
         let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         UpkeepLimits {
             certificate_days: self.certificate_warning.map(i64::from),
-            sync_us: self.sync_warning.map_or(usual.sync_us, us),
-            free_bytes: self.disk_warning.unwrap_or(usual.free_bytes),
-            clock_us: self.clock_warning.map_or(usual.clock_us, us),
+            sync_us: self.sync_warning.map_or(defaults.sync_us, us),
+            free_bytes: self.disk_warning.unwrap_or(defaults.free_bytes),
+            clock_us: self.clock_warning.map_or(defaults.clock_us, us),
         }
     }
 }
@@ -123,7 +123,7 @@ pub struct CheckVerdict {
     /// The output in JSON format.
     pub document: CheckDocument,
     /// Whether an election in progress could explain all findings.
-    may_pass: bool,
+    may_be_transient: bool,
 }
 
 /// The JSON output of `check`.
@@ -166,20 +166,20 @@ pub async fn run(
     arguments: &CheckArguments,
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let hand = SessionHandle::take(session);
+    let handle = SessionHandle::take(session);
     let mut first_verdict = None;
     let verdict = loop {
-        let (view, list) = observe::diagnosis(&hand, &mut groups, arguments.endpoints.patience()).await;
+        let (view, list) = observe::diagnosis(&handle, &mut groups, arguments.endpoints.patience()).await;
         let verdict = match list.transpose() {
-            Ok(groups) => judge_with_groups(&view, groups.as_deref(), arguments),
-            Err(why) => CheckVerdict::unknown(&format!("cannot read the groups: {why}"), arguments),
+            Ok(groups) => evaluate_with_groups(&view, groups.as_deref(), arguments),
+            Err(message) => CheckVerdict::unknown(&format!("cannot read the groups: {message}"), arguments),
         };
         let longest = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
         let began = *first_verdict.get_or_insert_with(Instant::now);
-        if !verdict.may_pass || began.elapsed() >= ELECTION.max(Duration::from_micros(longest) * 2) {
+        if !verdict.may_be_transient || began.elapsed() >= MIN_ELECTION_WAIT.max(Duration::from_micros(longest) * 2) {
             break verdict;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     verdict.write(arguments.output.output, out)
 }
@@ -219,12 +219,12 @@ impl CheckState {
 impl CheckVerdict {
     /// Returns an UNKNOWN result with the given reason.
     #[must_use]
-    pub fn unknown(why: &str, arguments: &CheckArguments) -> Self {
+    pub fn unknown(message: &str, arguments: &CheckArguments) -> Self {
         let exit = CheckState::Unknown.exit(arguments);
-        let why = safe(why);
-        let line = format!("UNKNOWN - {why}");
-        let document = CheckDocument { why: Some(why), ..CheckDocument::empty(CheckState::Unknown, arguments) };
-        Self { exit, line, document, may_pass: false }
+        let message = safe(message);
+        let line = format!("UNKNOWN - {message}");
+        let document = CheckDocument { why: Some(message), ..CheckDocument::empty(CheckState::Unknown, arguments) };
+        Self { exit, line, document, may_be_transient: false }
     }
 
     /// Prints the result in the given format, and returns the exit code.
@@ -272,7 +272,7 @@ impl CheckDocument {
 }
 
 /// Returns the number of nodes that are up, or `None` if it or the membership is unknown.
-fn counted_up(view: &ClusterView) -> Option<usize> {
+fn up_count(view: &ClusterView) -> Option<usize> {
     insight::up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
 
@@ -290,7 +290,7 @@ fn follows(node: &NodeView, leader: &NodeView) -> bool {
 
 /// Returns whether writes are stalled only because the cluster has no leader.
 fn awaits_leader(view: &ClusterView) -> bool {
-    let reason = insight::explain(view).map(|why| why.reason);
+    let reason = insight::explain(view).map(|message| message.reason);
     matches!(reason, Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderUnheard { .. }))
 }
 
@@ -304,15 +304,15 @@ struct Findings {
     /// The highest lag of a running node in entries, or `None` if any node's lag is unknown.
     lag: Option<u64>,
     /// The number of findings that an election in progress would explain.
-    passing: usize,
+    transient_count: usize,
     /// The longest time since any node was last seen.
     seen_us: Option<u64>,
-    worst: Worst,
+    worst: WorstMetrics,
 }
 
 /// The worst known value of each metric across all nodes.
 #[derive(Default)]
-struct Worst {
+struct WorstMetrics {
     certificate_days: Option<i64>,
     sync_us: Option<u64>,
     free_bytes: Option<u64>,
@@ -321,7 +321,7 @@ struct Worst {
     database: Option<(u64, Option<u64>)>,
 }
 
-impl Worst {
+impl WorstMetrics {
     fn of(all: &[Upkeep]) -> Self {
         Self {
             certificate_days: all.iter().filter_map(|one| one.certificate_days).min(),
@@ -333,7 +333,7 @@ impl Worst {
     }
 
     /// Formats the metrics as plugin performance data. A threshold that ends in `:` is a minimum.
-    fn figures(&self, limits: &UpkeepLimits) -> Vec<String> {
+    fn perf_data(&self, limits: &UpkeepLimits) -> Vec<String> {
         let seconds = |us: u64| us as f64 / 1e6;
         let least = limits.certificate_days.map(|days| format!("{days}:")).unwrap_or_default();
         let certificate = self.certificate_days.map(|days| format!("certificate_days={days};{least}"));
@@ -361,7 +361,7 @@ impl Findings {
             found.critical.push(format!("safety {}", safe(&violated.to_string())));
         }
         found.critical.extend(insight::second_clusters(view));
-        found.passing += usize::from(awaits_leader(view) && !view.is_polled());
+        found.transient_count += usize::from(awaits_leader(view) && !view.is_polled());
         if view.is_polled() && !view.knows_voters() {
             found.warnings.push("the membership is unknown".to_owned());
         } else if view.nodes.len() as u64 != arguments.expect {
@@ -372,26 +372,27 @@ impl Findings {
                 found.warnings.push(finding);
             }
         }
-        let why = insight::explain(view).filter(|_| view.is_polled());
-        let is_in_verdict = |id: &_| why.iter().flat_map(|why| why.reason.missing()).any(|(node, _)| node == id);
+        let message = insight::explain(view).filter(|_| view.is_polled());
+        let is_in_verdict =
+            |id: &_| message.iter().flat_map(|message| message.reason.missing()).any(|(node, _)| node == id);
         let concerns = insight::concerns(view);
         for node in &view.nodes {
             found.add_node(view, node, arguments, concerns.iter().any(|(concerned, _)| *concerned == node.id));
         }
-        found.warnings.extend(concerns.into_iter().filter(|(node, _)| !is_in_verdict(node)).map(|(_, words)| words));
+        found.warnings.extend(concerns.into_iter().filter(|(node, _)| !is_in_verdict(node)).map(|(_, text)| text));
         found.warnings.extend(
             insight::flapping(view).map(|times| format!("the leader changed {times} times in the last minute")),
         );
         found.warnings.extend(insight::mixed_versions(view));
         found.warnings.extend(insight::too_few_voters(view));
         for stale in view.self_declared_leaders().iter().skip(1) {
-            found.passing += usize::from(stale.vitals.polling.is_some());
+            found.transient_count += usize::from(stale.vitals.polling.is_some());
             found.warnings.push(format!("{} is a stale leader of term {}", stale.id, or_dash(stale.term)));
         }
-        let upkeep = insight::upkeep(view);
+        let node_metrics = insight::upkeep(view);
         let limits = arguments.limits();
-        found.warnings.extend(upkeep.iter().flat_map(|one| one.beyond(&limits)));
-        found.worst = Worst::of(&upkeep);
+        found.warnings.extend(node_metrics.iter().flat_map(|one| one.beyond(&limits)));
+        found.worst = WorstMetrics::of(&node_metrics);
         found.warnings.extend(Some(insight::broken_links(view)).filter(|broken| !broken.is_empty()));
         // The verdict, the run states and the limits already cover these alarms.
         let is_new = |alarm: &&Alarm| {
@@ -412,7 +413,7 @@ impl Findings {
         let limits = [arguments.seen_warning, arguments.seen_critical];
         if let Some(silent) = silent_us(view, node).filter(|_| node.is_running() || limits != [None; 2]) {
             self.seen_us = self.seen_us.max(Some(silent));
-            self.add_excess(
+            self.check_thresholds(
                 Duration::from_micros(silent),
                 limits,
                 format!("{} was last seen {} ago", node.id, age(silent)),
@@ -427,18 +428,18 @@ impl Findings {
             return;
         }
         if !node.is_running() {
-            let how = match (&node.run_state, node.reach.as_ref().and_then(|reach| reach.failure)) {
-                (RunState::Halted { why }, _) => format!(" ({})", safe(why)),
+            let detail = match (&node.run_state, node.reach.as_ref().and_then(|reach| reach.failure)) {
+                (RunState::Halted { why: message }, _) => format!(" ({})", safe(message)),
                 (_, Some(failure)) => format!(" ({})", failure.name()),
                 _ => String::new(),
             };
-            self.warnings.push(format!("{} is {}{how}", node.id, node.run_state.name()));
+            self.warnings.push(format!("{} is {}{detail}", node.id, node.run_state.name()));
             return;
         }
         let lag = view.lag(node);
         self.lag = self.lag.zip(lag).map(|(longest, lag)| longest.max(lag));
         match (lag, arguments.lag_critical.or(arguments.lag_warning)) {
-            (Some(lag), _) => self.add_excess(
+            (Some(lag), _) => self.check_thresholds(
                 lag,
                 [arguments.lag_warning, arguments.lag_critical],
                 format!("{} lags {lag} entries", node.id),
@@ -449,7 +450,7 @@ impl Findings {
             _ => {}
         }
         if !is_explained {
-            self.add_following(view, node);
+            self.check_follows_leader(view, node);
         }
         if node.is_quarantined() {
             self.warnings.push(format!("{} is in quarantine", node.id));
@@ -465,7 +466,7 @@ impl Findings {
             && Some(lag) > self.lag
         {
             self.lag = self.lag.and(Some(lag));
-            self.add_excess(
+            self.check_thresholds(
                 lag,
                 [arguments.lag_warning, arguments.lag_critical],
                 format!("a replica of {} lags {lag} entries", safe(group)),
@@ -479,17 +480,17 @@ impl Findings {
     }
 
     /// Adds a finding at the level of the highest threshold that `value` exceeds.
-    fn add_excess<T: Copy + Ord>(&mut self, value: T, [warning, critical]: [Option<T>; 2], finding: String) {
-        if critical.is_some_and(|most| value > most) {
+    fn check_thresholds<T: Copy + Ord>(&mut self, value: T, [warning, critical]: [Option<T>; 2], finding: String) {
+        if critical.is_some_and(|limit| value > limit) {
             self.critical.push(finding);
-        } else if warning.is_some_and(|most| value > most) {
+        } else if warning.is_some_and(|limit| value > limit) {
             self.warnings.push(finding);
         }
     }
 
     /// Warns about a running node that has lost its leader, because that node adds no fault
     /// tolerance.
-    fn add_following(&mut self, view: &ClusterView, node: &NodeView) {
+    fn check_follows_leader(&mut self, view: &ClusterView, node: &NodeView) {
         let Some(leader) = view.leader().filter(|leader| leader.id != node.id) else { return };
         if let Presence::Silent { for_us } = insight::presence(view, node) {
             self.warnings.push(format!("{} has had no response from {} for {}", leader.id, node.id, age(for_us)));
@@ -501,41 +502,41 @@ impl Findings {
             let follows = node.leader.filter(|_| node.term == leader.term);
             let follows = follows.map_or_else(|| "no leader".to_owned(), |leader| leader.to_string());
             self.warnings.push(format!("{} follows {follows}", node.id));
-            self.passing += usize::from(!view.is_polled() || node.leader.is_some());
+            self.transient_count += usize::from(!view.is_polled() || node.leader.is_some());
         }
     }
 
     /// Formats the performance data that follows the `|` in the plugin output.
-    fn figures(&self, view: &ClusterView, arguments: &CheckArguments) -> String {
+    fn perf_data(&self, view: &ClusterView, arguments: &CheckArguments) -> String {
         let bounds = [arguments.lag_warning, arguments.lag_critical]
-            .map(|most| most.map(|most| most.to_string()).unwrap_or_default())
+            .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default())
             .join(";");
         // Monitoring plugins print `U` for an unknown value.
         let unknown = || "U".to_owned();
-        let up = counted_up(view);
-        let mut figures = vec![
+        let up = up_count(view);
+        let mut perf_data = vec![
             format!("lag={};{bounds}", self.lag.map_or_else(unknown, |lag| lag.to_string())),
             format!("nodes={};;;0;{}", up.map_or_else(unknown, |up| up.to_string()), arguments.expect),
         ];
         if let Some(seen) = self.seen_us {
             let bounds = [arguments.seen_warning, arguments.seen_critical]
-                .map(|most| most.map(|most| most.as_secs_f64().to_string()).unwrap_or_default())
+                .map(|limit| limit.map(|limit| limit.as_secs_f64().to_string()).unwrap_or_default())
                 .join(";");
-            figures.push(format!("seen={:.3}s;{bounds}", seen as f64 / 1e6));
+            perf_data.push(format!("seen={:.3}s;{bounds}", seen as f64 / 1e6));
         }
-        figures.extend(view.leader().and_then(|leader| leader.term).map(|term| format!("term={term}")));
-        figures.extend(self.worst.figures(&arguments.limits()));
-        figures.join(" ")
+        perf_data.extend(view.leader().and_then(|leader| leader.term).map(|term| format!("term={term}")));
+        perf_data.extend(self.worst.perf_data(&arguments.limits()));
+        perf_data.join(" ")
     }
 }
 
 /// Evaluates the health of a cluster view.
 #[must_use]
 pub fn judge(view: &ClusterView, arguments: &CheckArguments) -> CheckVerdict {
-    judge_with_groups(view, None, arguments)
+    evaluate_with_groups(view, None, arguments)
 }
 
-fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckVerdict {
+fn evaluate_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: &CheckArguments) -> CheckVerdict {
     if !is_reached(view) {
         return CheckVerdict::unknown("no node was reached in time", arguments);
     }
@@ -550,12 +551,13 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         (true, true) => CheckState::Ok,
     };
     let exit = state.exit(arguments);
-    let may_pass = found.passing > 0 && found.passing == found.critical.len() + found.warnings.len();
+    let may_be_transient =
+        found.transient_count > 0 && found.transient_count == found.critical.len() + found.warnings.len();
     let leader = view.known_leader();
     let leads = leader.map(|_| who_leads(view));
     let learners = (!view.members.learners().is_empty()).then(|| insight::membership_words(view));
     let facts =
-        [format!("{}/{} nodes", or_dash(counted_up(view)), arguments.expect), format!("lag {}", or_dash(found.lag))];
+        [format!("{}/{} nodes", or_dash(up_count(view)), arguments.expect), format!("lag {}", or_dash(found.lag))];
     let safety = view.safety.verdict();
     let safe = (!matches!(safety, SafetyVerdict::Violated { .. }))
         .then(|| format!("safety {}{}", safety.name(), insight::safety_scope(view)));
@@ -568,17 +570,17 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         |line: &RuleView| matches!(&line.verdict, SafetyVerdict::Unknown { reason } if reason == NOT_COMPARED);
     let uncompared = view.safety.rules.iter().any(is_uncompared).then(|| NOT_COMPARED.to_owned());
     let notes = [groups.map(GroupList::summary), learners, safe, uncompared, leases].into_iter().flatten();
-    let told: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
+    let summary: Vec<_> = findings.chain(leads).chain(facts).chain(notes).chain(missing).collect();
     // The message must not contain `|`, which starts the performance data.
-    let told = told.join(", ").replace('|', "/");
-    let line = format!("{} - {told} | {}", state.name().to_ascii_uppercase(), found.figures(view, arguments));
+    let summary = summary.join(", ").replace('|', "/");
+    let line = format!("{} - {summary} | {}", state.name().to_ascii_uppercase(), found.perf_data(view, arguments));
     let count = |number: usize| Some(Number(number as u64));
     let document = CheckDocument {
         leader: leader.map(|(leader, _)| leader.to_string()),
         term: leader.and_then(|(_, term)| term).map(|term| Number(term.0)),
         members: count(view.nodes.len()),
         running: count(view.running()),
-        up: counted_up(view).map(|up| Number(up as u64)),
+        up: up_count(view).map(|up| Number(up as u64)),
         tolerates: insight::tolerates(view).and_then(count),
         verdict: insight::verdict(view).name(),
         safety: view.safety.verdict().name(),
@@ -593,5 +595,5 @@ fn judge_with_groups(view: &ClusterView, groups: Option<&GroupList>, arguments: 
         warnings: found.warnings,
         ..CheckDocument::empty(state, arguments)
     };
-    CheckVerdict { exit, line, document, may_pass }
+    CheckVerdict { exit, line, document, may_be_transient }
 }

@@ -42,7 +42,7 @@ Operations are set, get, del, cas and incr; the fields are op, f, k, a, via,
 level and timeout_ms. See docs/reference/formats.md.";
 
 /// The maximum number of concurrent operations. Reading pauses at this limit.
-const UNDER_WAY_MAX: usize = 1_024;
+const IN_FLIGHT_MAX: usize = 1_024;
 
 /// The number of input lines that are buffered.
 const LINES_AHEAD: usize = 64;
@@ -63,14 +63,14 @@ pub struct ClientArguments {
 
 /// A request parsed from one input line.
 #[derive(Debug)]
-struct Wanted {
+struct ParsedRequest {
     op: Value,
     operation: Operation,
     within: Duration,
 }
 
 /// Returns a shareable handle. Fails unless the cluster runs the key-value store.
-fn shared(session: Session) -> anyhow::Result<SessionHandle> {
+fn into_handle(session: Session) -> anyhow::Result<SessionHandle> {
     anyhow::ensure!(
         machine::is_default(session.commands),
         "`client` works only with the key-value store, but this cluster runs the state machine `{}`: use \
@@ -85,42 +85,45 @@ type Connected = Result<SessionHandle, String>;
 
 /// The state that each request task needs.
 #[derive(Clone)]
-struct Asker {
+struct Requester {
     connected: watch::Receiver<Option<Connected>>,
     reason: String,
     end: End,
 }
 
-impl Asker {
+impl Requester {
     /// Runs one request. Connecting and arming count toward this request's timeout, and do not
     /// block other requests.
-    async fn ask(mut self, Wanted { op, operation, within }: Wanted) -> (Value, OperationOutcome) {
+    async fn ask(
+        mut self,
+        ParsedRequest { op, operation, within: time_limit }: ParsedRequest,
+    ) -> (Value, OperationOutcome) {
         let began = Instant::now();
         let fail = OperationOutcome::not_sent;
         if self.end.has_come() {
             return (op, fail("the client exited before sending this request"));
         }
         let connected = tokio::select! {
-            connected = timeout(within, self.connected.wait_for(Option::is_some)) => match connected {
+            connected = timeout(time_limit, self.connected.wait_for(Option::is_some)) => match connected {
                 Ok(connected) => connected.ok().and_then(|connected| connected.clone()),
                 Err(_) => return (op, fail("no node responded in time")),
             },
             () = self.end.came() => None,
         };
-        let hand = match connected {
-            Some(Ok(hand)) => hand,
-            Some(Err(why)) => return (op, fail(&why)),
+        let handle = match connected {
+            Some(Ok(handle)) => handle,
+            Some(Err(message)) => return (op, fail(&message)),
             None => return (op, fail("the client exited before sending this request")),
         };
-        let left = within.saturating_sub(began.elapsed());
-        let asked = async {
+        let left = time_limit.saturating_sub(began.elapsed());
+        let request = async {
             match operation {
-                Operation::Submit { .. } => hand.ask_armed(operation, Access::Operator, &self.reason, left).await,
-                _ => hand.ask(operation, Some(left)).await,
+                Operation::Submit { .. } => handle.ask_armed(operation, Access::Operator, &self.reason, left).await,
+                _ => handle.ask(operation, Some(left)).await,
             }
         };
         let outcome = tokio::select! {
-            asked = asked => OperationOutcome::of(asked, hand.commands),
+            request = request => OperationOutcome::of(request, handle.commands),
             () = self.end.came() => OperationOutcome::Info { code: RefusalCode::Unknown, why: "the client exited before the response arrived".into() },
         };
         (op, outcome)
@@ -136,18 +139,18 @@ pub async fn run(
     out: &mut dyn Write,
     end: &End,
 ) -> anyhow::Result<Exit> {
-    let patience = arguments.endpoints.patience();
+    let default_timeout = arguments.endpoints.patience();
     let mut connecting = pin!(connecting);
     let (connect, connected) = watch::channel(None);
-    let asker = Asker { connected, reason: arguments.arm.clone(), end: end.clone() };
+    let requester = Requester { connected, reason: arguments.arm.clone(), end: end.clone() };
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
-    let mut under_way: JoinSet<(Value, OperationOutcome)> = JoinSet::new();
+    let mut in_flight: JoinSet<(Value, OperationOutcome)> = JoinSet::new();
     let mut exit = Exit::Fine;
-    let mut useless = None;
+    let mut connect_error = None;
     let mut reading = true;
     let mut ending = false;
-    while reading || !under_way.is_empty() {
+    while reading || !in_flight.is_empty() {
         tokio::select! {
             // Poll the connection before the input, so that a connection error is reported even for
             // empty input.
@@ -160,45 +163,45 @@ pub async fn run(
             }
             session = &mut connecting, if connect.borrow().is_none() => {
                 // After a connection error, every request fails with that error's message.
-                let hand = session.and_then(shared).map_err(|error| {
-                    let why = sanitize_str(&with_causes(&error));
-                    useless = Some(error);
-                    why
+                let handle = session.and_then(into_handle).map_err(|error| {
+                    let message = sanitize_str(&with_causes(&error));
+                    connect_error = Some(error);
+                    message
                 });
-                connect.send_replace(Some(hand));
+                connect.send_replace(Some(handle));
             }
-            Some(ended) = under_way.join_next(), if !under_way.is_empty() => {
+            Some(ended) = in_flight.join_next(), if !in_flight.is_empty() => {
                 if let Ok((op, outcome)) = ended {
                     writeln!(out, "{}", outcome.line(&op))?;
                     out.flush()?;
                 }
             }
-            line = lines.recv(), if reading && under_way.len() < UNDER_WAY_MAX => {
-                let wanted = match line {
+            line = lines.recv(), if reading && in_flight.len() < IN_FLIGHT_MAX => {
+                let requested = match line {
                     None => {
                         reading = false;
                         continue;
                     }
-                    Some(Read::Line(asked)) if asked.text.trim().is_empty() => continue,
-                    Some(Read::Line(asked)) => understand(&asked.text, patience).map_err(|why| (asked.line, why)),
-                    Some(Read::Wrong(asked, why)) => Err((asked.line, (Value::Null, why))),
+                    Some(Read::Line(request)) if request.text.trim().is_empty() => continue,
+                    Some(Read::Line(request)) => parse_request(&request.text, default_timeout).map_err(|message| (request.line, message)),
+                    Some(Read::Wrong(request, message)) => Err((request.line, (Value::Null, message))),
                 };
-                match wanted {
-                    Ok(wanted) => drop(under_way.spawn(asker.clone().ask(wanted))),
-                    Err((line, (op, why))) => {
+                match requested {
+                    Ok(requested) => drop(in_flight.spawn(requester.clone().ask(requested))),
+                    Err((line, (op, message))) => {
                         exit = Exit::Failed;
-                        writeln!(out, "{}", wrong(&op, line, &why))?;
+                        writeln!(out, "{}", error_line(&op, line, &message))?;
                         out.flush()?;
                     }
                 }
             }
         }
     }
-    useless.map_or(Ok(exit), Err)
+    connect_error.map_or(Ok(exit), Err)
 }
 
 /// Formats the error response for an invalid input line.
-fn wrong(op: &Value, line: u64, why: &str) -> String {
+fn error_line(op: &Value, line: u64, message: &str) -> String {
     #[derive(Serialize)]
     struct Wrong<'a> {
         version: u32,
@@ -209,8 +212,15 @@ fn wrong(op: &Value, line: u64, why: &str) -> String {
         why: &'a str,
     }
     // Serializing plain strings and numbers cannot fail.
-    serde_json::to_string(&Wrong { version: VERSION, op, e: "error", code: RefusalCode::Invalid.name(), line, why })
-        .unwrap_or_default()
+    serde_json::to_string(&Wrong {
+        version: VERSION,
+        op,
+        e: "error",
+        code: RefusalCode::Invalid.name(),
+        line,
+        why: message,
+    })
+    .unwrap_or_default()
 }
 
 /// Returns an example input line for the operation `f`.
@@ -225,7 +235,7 @@ fn example(f: &str) -> &'static str {
 }
 
 /// Parses one input line. The error holds the line's `op` field, if valid, and a message.
-fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)> {
+fn parse_request(line: &str, default_timeout: Duration) -> Result<ParsedRequest, (Value, String)> {
     let mut fields: Value = serde_json::from_str(line).map_err(|error| {
         (Value::Null, format!("{}; write one object per line, as in {}", describe_json_error(&error), example("get")))
     })?;
@@ -233,17 +243,17 @@ fn understand(line: &str, patience: Duration) -> Result<Wanted, (Value, String)>
     // A number wider than 64 bits would be rounded when it is echoed in the response.
     let is_exact = !op.as_f64().is_some_and(|op| op.abs() >= 2_f64.powi(64));
     if !fields.is_object() || !((op.is_number() && is_exact) || op.is_string()) {
-        let why = "the field `op` is missing or is not a 64-bit number or a string; write it as in";
-        return Err((Value::Null, format!("{why} {}", example("get"))));
+        let message = "the field `op` is missing or is not a 64-bit number or a string; write it as in";
+        return Err((Value::Null, format!("{message} {}", example("get"))));
     }
-    read_fields(&mut fields, patience)
-        .map(|(operation, within)| Wanted { op: op.clone(), operation, within })
-        .map_err(|why| (op, why))
+    read_fields(&mut fields, default_timeout)
+        .map(|(operation, time_limit)| ParsedRequest { op: op.clone(), operation, within: time_limit })
+        .map_err(|message| (op, message))
 }
 
-fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Duration), String> {
-    let within = match &fields["timeout_ms"] {
-        Value::Null => patience,
+fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operation, Duration), String> {
+    let time_limit = match &fields["timeout_ms"] {
+        Value::Null => default_timeout,
         given => given
             .as_u64()
             .filter(|ms| (1..=86_400_000).contains(ms))
@@ -257,7 +267,7 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
             Some(node.ok_or("the field `via` is not a node such as \"n2\"")?)
         }
     };
-    let wanted = match &fields["level"] {
+    let requested = match &fields["level"] {
         Value::Null => Level::Linearizable,
         given => {
             let level = given.as_str().and_then(|level| level.parse().ok());
@@ -277,11 +287,11 @@ fn read_fields(fields: &mut Value, patience: Duration) -> Result<(Operation, Dur
         Ok(HistoryRecord { event: HistoryEvent::Invoke { key, call, .. }, .. }) => {
             let mut operation = operation(key, call, via);
             match &mut operation {
-                Operation::Read { level, .. } => *level = wanted,
-                _ if wanted != Level::Linearizable => return Err("the field `level` is only for `get`".into()),
+                Operation::Read { level, .. } => *level = requested,
+                _ if requested != Level::Linearizable => return Err("the field `level` is only for `get`".into()),
                 _ => {}
             }
-            Ok((operation, within))
+            Ok((operation, time_limit))
         }
         Err(InvalidRecord::Field { field, .. }) => {
             let example = example(fields["f"].as_str().unwrap_or_default());

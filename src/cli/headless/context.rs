@@ -156,19 +156,19 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
     let shown = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
     writeln!(out, "name        {}", sanitize_str(name))?;
     writeln!(out, "endpoints   {}", sanitize_str(&cluster.endpoints.join(",")))?;
-    let access = cluster.access.map(|most| Access::from(most).to_string());
-    let said = [
+    let access = cluster.access.map(|level| Access::from(level).to_string());
+    let rows = [
         ("token file", shown(&cluster.token_file)),
         ("tls ca", shown(&cluster.tls_ca)),
         ("access", access),
         ("as", cluster.name.clone()),
     ];
-    for (what, value) in said {
-        writeln!(out, "{what:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
+    for (label, value) in rows {
+        writeln!(out, "{label:<12}{}", sanitize_str(&value.unwrap_or_else(|| "none".into())))?;
     }
     for (flag, value) in engine_args::flags(cluster) {
-        let what = flag.trim_start_matches('-').replace('-', " ");
-        writeln!(out, "{what:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
+        let label = flag.trim_start_matches('-').replace('-', " ");
+        writeln!(out, "{label:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
     }
     for (kind, hook) in &cluster.hooks {
         writeln!(out, "hook        {}: {}", format!("{kind:?}").to_lowercase(), crate::drill::hooks::print(&hook.run))?;

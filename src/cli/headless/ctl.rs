@@ -84,9 +84,9 @@ impl CtlArguments {
     /// Returns how long injected faults should last, which is as long as this command runs. Scripts
     /// get a higher minimum, because operations after a fault also take time.
     pub fn faults_last(&self) -> FaultsLast {
-        let least = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
-        match self.held() {
-            Some(hold) => FaultsLast::For(hold.clamp(least, Duration::from_millis(TTL_MS_MAX))),
+        let minimum = if self.script.is_some() { Duration::from_mins(1) } else { Duration::from_secs(1) };
+        match self.hold_time() {
+            Some(hold) => FaultsLast::For(hold.clamp(minimum, Duration::from_millis(TTL_MS_MAX))),
             None => FaultsLast::WithCommand,
         }
     }
@@ -100,7 +100,7 @@ impl CtlArguments {
         Approval { dry_run: self.dry_run, arm: self.arm.as_deref(), yes: self.yes, confirm: self.confirm.as_deref() }
     }
 
-    fn held(&self) -> Option<Duration> {
+    fn hold_time(&self) -> Option<Duration> {
         self.hold.filter(|hold| !hold.is_zero())
     }
 }
@@ -164,8 +164,8 @@ impl Script {
         };
         let mut plan = Vec::new();
         for (line, text) in (1..).zip(text.lines()) {
-            let operation = grammar.read_line(text).map_err(|GrammarError { sentence, at }| GrammarError {
-                sentence: format!("line {line}: {sentence}"),
+            let operation = grammar.read_line(text).map_err(|GrammarError { sentence: message, at }| GrammarError {
+                sentence: format!("line {line}: {message}"),
                 at,
             })?;
             plan.extend(operation.map(|operation| (InputLine { line, text: text.to_owned() }, operation)));
@@ -175,11 +175,11 @@ impl Script {
 
     /// Parses the script for a connected cluster. For another engine, this first waits for the
     /// member names.
-    async fn parse_for(&self, hand: &SessionHandle, patience: Duration) -> Result<Plan, GrammarError> {
-        if hand.now().is_polled() {
-            hand.settled(patience).await;
+    async fn parse_for(&self, handle: &SessionHandle, timeout: Duration) -> Result<Plan, GrammarError> {
+        if handle.now().is_polled() {
+            handle.settled(timeout).await;
         }
-        self.parse(hand.commands)
+        self.parse(handle.commands)
     }
 
     /// Parses the script, and accepts any text as a state machine command. Errors refer to the
@@ -200,16 +200,16 @@ fn access(plan: &Plan) -> Access {
 }
 
 /// Returns the text of the last operation if it is a fault that expires with the session.
-fn fleeting(plan: &Plan) -> Option<String> {
-    let (asked, operation) = plan.last()?;
-    impact::ends_with_session(operation).then(|| sanitize_str(asked.text.trim()))
+fn trailing_fault(plan: &Plan) -> Option<String> {
+    let (input_line, operation) = plan.last()?;
+    impact::ends_with_session(operation).then(|| sanitize_str(input_line.text.trim()))
 }
 
 /// Sends an operation and waits up to `--timeout`. Without that flag, submits and reads use the
 /// default timeout, and other operations wait until they finish.
 async fn ask(
-    hand: &SessionHandle,
-    asked: &InputLine,
+    handle: &SessionHandle,
+    input_line: &InputLine,
     mut operation: Operation,
     endpoints: &Endpoints,
 ) -> handle::AskResult {
@@ -217,19 +217,19 @@ async fn ask(
         Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.patience()),
         Operation::Load { .. } => None,
         Operation::Wait { timeout_us, .. } => {
-            let says_itself = asked.text.split_whitespace().any(|word| word.eq_ignore_ascii_case("timeout"));
-            if let Some(timeout) = endpoints.timeout.filter(|_| !says_itself) {
+            let has_own_timeout = input_line.text.split_whitespace().any(|word| word.eq_ignore_ascii_case("timeout"));
+            if let Some(timeout) = endpoints.timeout.filter(|_| !has_own_timeout) {
                 *timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
             }
             None
         }
         _ => endpoints.timeout,
     };
-    hand.ask(operation, within).await
+    handle.ask(operation, within).await
 }
 
 /// Returns the message for an operation that got no response.
-fn unanswered(end: &End) -> &'static str {
+fn no_response_message(end: &End) -> &'static str {
     if end.has_come() {
         "interrupted before the response arrived; the operation may still take effect"
     } else {
@@ -239,7 +239,7 @@ fn unanswered(end: &End) -> &'static str {
 
 /// Fails if a risky operation is unconfirmed, or if the last fault would expire immediately.
 fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::Result<()> {
-    for (asked, operation) in plan {
+    for (input_line, operation) in plan {
         let Some(impact) = impact::of(view, operation).filter(|impact| !impact.is_mild()) else { continue };
         let Impact { object, count, wants, .. } = impact;
         let expected = insight::expected(view, operation);
@@ -250,21 +250,21 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
             (arguments.yes, "--yes".to_owned())
         };
         if !is_confirmed {
-            let text = sanitize_str(asked.text.trim());
+            let text = sanitize_str(input_line.text.trim());
             return Err(
                 NotAllowed(format!("`{text}` affects {object}; {count}. {expected}. Add {add} to proceed")).into()
             );
         }
     }
     if view.session.hosting == Hosting::Attached
-        && arguments.held().is_none()
-        && let Some(text) = fleeting(plan)
+        && arguments.hold_time().is_none()
+        && let Some(text) = trailing_fault(plan)
     {
-        let why = format!(
+        let message = format!(
             "`{text}` would expire as soon as this command exits: set a duration with --hold TIME, as in \
              --hold 30s"
         );
-        return Err(GrammarError { sentence: why, at: 0 }.into());
+        return Err(GrammarError { sentence: message, at: 0 }.into());
     }
     Ok(())
 }
@@ -282,8 +282,8 @@ fn needs_whole_view(operation: &Operation) -> bool {
 
 /// Prints a forecast for each operation. All forecasts start from the current cluster state.
 fn print_forecasts(plan: &Plan, view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    for (asked, operation) in plan {
-        let command = sanitize_str(asked.text.trim());
+    for (input_line, operation) in plan {
+        let command = sanitize_str(input_line.text.trim());
         if output == Output::Table {
             writeln!(out, "{}", format!("would run `{command}`. {}", insight::expected(view, operation)).trim_end())?;
         } else {
@@ -306,49 +306,55 @@ pub async fn run(
     err: &mut dyn Write,
     end: &End,
 ) -> anyhow::Result<Exit> {
-    let hand = SessionHandle::take(session);
-    let patience = arguments.endpoints.patience();
-    let plan = script.parse_for(&hand, patience).await?;
-    let is_judged = plan.iter().any(|(_, operation)| needs_whole_view(operation));
-    let view = if is_judged { hand.settled_with_leader(patience).await } else { hand.now() };
+    let handle = SessionHandle::take(session);
+    let timeout = arguments.endpoints.patience();
+    let plan = script.parse_for(&handle, timeout).await?;
+    let needs_view = plan.iter().any(|(_, operation)| needs_whole_view(operation));
+    let view = if needs_view { handle.settled_with_leader(timeout).await } else { handle.now() };
     if arguments.dry_run {
         return print_forecasts(&plan, &view, arguments.output.output, out);
     }
     check(&plan, &view, arguments)?;
     if let Some(reason) = &arguments.arm {
-        hand.arm(access(&plan), reason, patience).await.map_err(not_armed)?;
+        handle.arm(access(&plan), reason, timeout).await.map_err(not_armed)?;
     }
     let form = if arguments.output.output == Output::Table { Form::for_people() } else { Form::Json };
     let mut faults = false;
-    for (asked, operation) in plan {
+    for (input_line, operation) in plan {
         faults |= impact::ends_with_session(&operation);
-        if arguments.arm.is_none() && !hand.now().session.mode.allows(policy::of(&operation).armed_for()) {
-            let text = sanitize_str(asked.text.trim());
+        if arguments.arm.is_none() && !handle.now().session.mode.allows(policy::of(&operation).armed_for()) {
+            let text = sanitize_str(input_line.text.trim());
             return Err(NotAllowed(format!("`{text}` changes the cluster: add --arm REASON")).into());
         }
         if let Operation::Members(change) = &operation
             && arguments.output.output == Output::Table
-            && let Ok(plan) = MemberPlan::of(&hand.now(), change)
+            && let Ok(plan) = MemberPlan::of(&handle.now(), change)
         {
             writeln!(err, "{}; now {}", plan.tolerance(), plan.before)?;
         }
-        let forecast = forecast_document(&hand.now(), &operation);
+        let forecast = forecast_document(&handle.now(), &operation);
         let answer = tokio::select! {
-            answer = ask(&hand, &asked, operation, &arguments.endpoints) => answer,
+            answer = ask(&handle, &input_line, operation, &arguments.endpoints) => answer,
             () = end.came() => handle::AskResult::NoAnswer,
         };
-        let (line, good) = match answer {
-            handle::AskResult::Answered(answer) => {
-                (form.answered_as(forecast, &asked, &answer, hand.commands), answer.is_success(hand.commands))
-            }
-            handle::AskResult::NoAnswer => {
-                (form.answered(&asked, &Answer::TimedOut { why: unanswered(end).to_owned() }, hand.commands), false)
-            }
-            handle::AskResult::NotTaken => (form.wrong(&asked, "the cluster has stopped"), false),
+        let (line, succeeded) = match answer {
+            handle::AskResult::Answered(answer) => (
+                form.response_with_forecast(forecast, &input_line, &answer, handle.commands),
+                answer.is_success(handle.commands),
+            ),
+            handle::AskResult::NoAnswer => (
+                form.answered(
+                    &input_line,
+                    &Answer::TimedOut { why: no_response_message(end).to_owned() },
+                    handle.commands,
+                ),
+                false,
+            ),
+            handle::AskResult::NotTaken => (form.wrong(&input_line, "the cluster has stopped"), false),
         };
         writeln!(out, "{line}")?;
         out.flush()?;
-        if !good {
+        if !succeeded {
             return Ok(Exit::Failed);
         }
     }
@@ -356,11 +362,11 @@ pub async fn run(
         Some(hold) => {
             // Stop holding early on a signal, or if the session ends.
             let over = async {
-                tokio::select! { () = end.came() => {}, () = hand.ended() => {} }
+                tokio::select! { () = end.came() => {}, () = handle.ended() => {} }
             };
             let _ = tokio::time::timeout(hold, over).await;
         }
-        None if faults && hand.now().session.hosting == Hosting::Attached => {
+        None if faults && handle.now().session.hosting == Hosting::Attached => {
             writeln!(err, "faults expire when this command exits; use --hold TIME to keep them longer")?;
         }
         None => {}

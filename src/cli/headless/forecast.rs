@@ -52,14 +52,15 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = arguments.parse()?;
-    let hand = SessionHandle::take(session);
-    let view = hand.settled(arguments.endpoints.patience()).await;
+    let handle = SessionHandle::take(session);
+    let view = handle.settled(arguments.endpoints.patience()).await;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());
     }
     let Some(forecast) = insight::forecast(&view, &operation) else {
-        let why = if view.leader().is_none() { NO_LEADER } else { "the operation has no effect or would be refused" };
-        writeln!(err, "{why}")?;
+        let message =
+            if view.leader().is_none() { NO_LEADER } else { "the operation has no effect or would be refused" };
+        writeln!(err, "{message}")?;
         return Ok(Exit::Failed);
     };
     let document = || ForecastDocument::of(&view, &forecast);

@@ -50,10 +50,9 @@ pub fn man(arguments: &ManArguments, out: &mut dyn Write) -> anyhow::Result<Exit
             clap_mangen::Man::new(command).render(&mut text)?;
             out.write_all(&text)?;
         }
-        Some(folder) => {
-            std::fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
-            clap_mangen::generate_to(command, folder)
-                .with_context(|| format!("writing pages to {}", folder.display()))?;
+        Some(dir) => {
+            std::fs::create_dir_all(dir).with_context(|| format!("creating {}", dir.display()))?;
+            clap_mangen::generate_to(command, dir).with_context(|| format!("writing pages to {}", dir.display()))?;
         }
     }
     Ok(Exit::Fine)

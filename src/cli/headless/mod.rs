@@ -35,7 +35,7 @@ use super::Exit;
 use super::contexts::Settings;
 use super::errors::{NotAllowed, NotReached};
 pub use super::shutdown::End;
-use super::shutdown::{LEFTOVERS, end_of_signals};
+use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, shutdown_on_signal};
 use super::target::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::engine::native::Spec;
 use crate::engine::{AttachSpec, attach, native};
@@ -123,11 +123,11 @@ impl Endpoints {
     }
 
     fn groups(&self) -> anyhow::Result<observe::Groups> {
-        let found = self.find()?;
-        if found.engine().is_none_or(|engine| engine.groups.is_none()) || found.cluster.group.is_some() {
+        let target = self.find()?;
+        if target.engine().is_none_or(|engine| engine.groups.is_none()) || target.cluster.group.is_some() {
             return Ok(None);
         }
-        Ok(found.spec(TokenChoice::For(Access::Viewer))?.groups())
+        Ok(target.spec(TokenChoice::For(Access::Viewer))?.groups())
     }
 
     /// Returns the value of `--timeout`, or its default.
@@ -170,11 +170,11 @@ pub fn not_armed(refused: Refused) -> anyhow::Error {
 }
 
 /// How long to wait for the cluster to shut down.
-const CLOSING: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client waits before it tries again to connect.
-const CONNECT_AGAIN: Duration = Duration::from_millis(100);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// How long a command may keep running after a termination signal.
-const AFTER_SIGNAL: Duration = Duration::from_secs(5);
+const SIGNAL_GRACE: Duration = Duration::from_secs(5);
 
 /// The session options that differ between subcommands.
 #[derive(Clone, Copy, Debug, Default)]
@@ -196,39 +196,39 @@ pub struct SessionNeeds {
 /// Connects to the target cluster, or starts an in-process cluster for `lab:N`.
 ///
 /// Connecting is retried until `--timeout`, so that a command can run right after the nodes start.
-pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) -> anyhow::Result<(Session, Guard)> {
-    let found = endpoints.find()?;
-    let patience = endpoints.patience();
-    if let Some(nodes) = found.lab() {
+pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionNeeds) -> anyhow::Result<(Session, Guard)> {
+    let target = endpoints.find()?;
+    let timeout = endpoints.patience();
+    if let Some(nodes) = target.lab() {
         let (mut session, guard) =
-            native::start(Spec { follow_events: news.wanted, ..Spec::new(nodes).real_time().in_memory() })?;
+            native::start(Spec { follow_events: needs.wanted, ..Spec::new(nodes).real_time().in_memory() })?;
         // Wait for the first election, unless the command follows events and should show it.
-        if !news.wanted {
-            let timeout_us = u64::try_from(patience.as_micros()).unwrap_or(u64::MAX);
+        if !needs.wanted {
+            let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
             session.ask(Operation::Wait { condition: Condition::Converged, timeout_us }).await;
         }
         return Ok((session, guard));
     }
     let spec = AttachSpec {
-        follow_events: news.wanted,
-        reads_journals: news.reads_journals,
-        mask_values: news.masking.mask_values,
-        faults_last: news.faults_last,
-        requires_one_cluster: access > Access::Viewer || news.reads_values,
-        ..found.spec(TokenChoice::For(access))?
+        follow_events: needs.wanted,
+        reads_journals: needs.reads_journals,
+        mask_values: needs.masking.mask_values,
+        faults_last: needs.faults_last,
+        requires_one_cluster: access > Access::Viewer || needs.reads_values,
+        ..target.spec(TokenChoice::For(access))?
     };
     // Resolve names first, because a lookup exceeds the default timeout if a name server is down.
     if endpoints.timeout.is_none() {
         spec.look_up().await;
     }
-    let to = found.cluster.endpoints.join(", ");
-    let within = units::exact_duration(u64::try_from(patience.as_micros()).unwrap_or(u64::MAX));
-    let mut why = format!("no node at {to} responded within {within}; check that a node is running there");
-    let attached = tokio::time::timeout(patience, async {
+    let to = target.cluster.endpoints.join(", ");
+    let timeout_text = units::exact_duration(u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX));
+    let mut message = format!("no node at {to} responded within {timeout_text}; check that a node is running there");
+    let attached = tokio::time::timeout(timeout, async {
         loop {
             match attach(spec.clone()).await {
-                Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. })) if !news.at_once => {
-                    why = error.to_string();
+                Err(error @ (ClusterError::NoAnswer { .. } | ClusterError::NoState { .. })) if !needs.at_once => {
+                    message = error.to_string();
                 }
                 attached => return attached,
             }
@@ -239,7 +239,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, news: SessionNeeds) 
             Err(NotReached(error.to_string()).into())
         }
         Ok(attached) => Ok(attached?),
-        Err(_) => Err(NotReached(why).into()),
+        Err(_) => Err(NotReached(message).into()),
     }
 }
 
@@ -254,7 +254,7 @@ impl Headless {
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
             // `client` may have endless input, so it needs a writer that reports errors.
-            Self::Client(_) => self.over_a_session(&mut io::stdout(), err),
+            Self::Client(_) => self.run_with_session(&mut io::stdout(), err),
             Self::UpgradeCheck(arguments) => block_on(plan::upgrade_check(arguments, out)),
             Self::Snapshot(arguments) if let Some(save) = arguments.planned_save() => {
                 snapshot::save_with_plan(save, out)
@@ -266,7 +266,7 @@ impl Headless {
                 arguments.output.output,
                 out,
             )),
-            _ => self.over_a_session(out, err),
+            _ => self.run_with_session(out, err),
         }
     }
 
@@ -304,7 +304,7 @@ impl Headless {
         }
     }
 
-    fn over_a_session(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
+    fn run_with_session(&self, out: &mut dyn Write, err: &mut dyn Write) -> anyhow::Result<Exit> {
         let script = match self {
             Self::Ctl(arguments) => Some(ctl::Script::read(arguments)?),
             _ => None,
@@ -312,7 +312,7 @@ impl Headless {
         // Report an invalid topic before connecting. On other engines the topic may be a member
         // name, which is not known yet.
         if let Self::Why(arguments) = self
-            && !arguments.endpoints.find().is_ok_and(|found| found.is_foreign())
+            && !arguments.endpoints.find().is_ok_and(|target| target.is_foreign())
         {
             arguments.topic(&ClusterView::default())?;
         }
@@ -321,11 +321,11 @@ impl Headless {
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let exit = runtime.block_on(async {
-            let end = end_of_signals(AFTER_SIGNAL, Exit::Io)?;
+            let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Io)?;
             let (endpoints, access) = self.endpoints();
             let access = script.as_ref().map_or(access, ctl::Script::access);
             if let Self::Client(arguments) = self {
-                return client_over_a_session(arguments, access, out, &end).await;
+                return run_client(arguments, access, out, &end).await;
             }
             let (session, guard) = match connect(&endpoints, access, self.needs()).await {
                 // `check` reports a connection error in the monitoring plugin format.
@@ -338,12 +338,14 @@ impl Headless {
                 },
                 Ok(connected) => connected,
             };
-            let went = match self {
+            let result = match self {
                 Self::Status(arguments) => status::run(session, arguments, out).await,
                 Self::Member(arguments) => member::run(session, arguments.list(), out).await,
                 Self::Why(arguments) => why::run(session, endpoints.groups()?, arguments, out, err).await,
                 Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
-                Self::Watch(arguments) => while_read(watch::run(session, arguments, out, &end), Exit::Fine).await,
+                Self::Watch(arguments) => {
+                    until_stdout_closes(watch::run(session, arguments, out, &end), Exit::Fine).await
+                }
                 Self::Check(arguments) => check::run(session, endpoints.groups()?, arguments, out).await,
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
@@ -358,10 +360,10 @@ impl Headless {
                 | Self::Completions(_)
                 | Self::Man(_) => Ok(Exit::Fine),
             };
-            closed(guard).await;
-            went
+            wait_for_shutdown(guard).await;
+            result
         });
-        runtime.shutdown_timeout(LEFTOVERS);
+        runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         exit
     }
 }
@@ -373,7 +375,10 @@ fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Resu
 }
 
 /// Runs a streaming command. Returns `abandoned` if standard output is closed first.
-async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandoned: Exit) -> anyhow::Result<Exit> {
+async fn until_stdout_closes(
+    command: impl Future<Output = anyhow::Result<Exit>>,
+    abandoned: Exit,
+) -> anyhow::Result<Exit> {
     tokio::select! {
         exit = command => exit,
         () = super::stdio::reader_gone() => Ok(abandoned),
@@ -381,13 +386,13 @@ async fn while_read(command: impl Future<Output = anyhow::Result<Exit>>, abandon
 }
 
 /// Waits a limited time for the cluster to shut down after its session was dropped.
-async fn closed(guard: Guard) {
-    let _ = tokio::time::timeout(CLOSING, guard.ended()).await;
+async fn wait_for_shutdown(guard: Guard) {
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, guard.ended()).await;
 }
 
 /// Runs `client`, which accepts input immediately while the connection is retried in the
 /// background.
-async fn client_over_a_session(
+async fn run_client(
     arguments: &client::ClientArguments,
     access: Access,
     out: &mut dyn Write,
@@ -397,19 +402,19 @@ async fn client_over_a_session(
     let connecting = async {
         loop {
             match connect(&arguments.endpoints, access, SessionNeeds::default()).await {
-                Err(error) if error.is::<NotReached>() => tokio::time::sleep(CONNECT_AGAIN).await,
+                Err(error) if error.is::<NotReached>() => tokio::time::sleep(RECONNECT_DELAY).await,
                 connected => {
-                    let (session, its) = connected?;
-                    guard = Some(its);
+                    let (session, new_guard) = connected?;
+                    guard = Some(new_guard);
                     return Ok(session);
                 }
             }
         }
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let went = Box::pin(while_read(client::run(connecting, arguments, input, out, end), Exit::Io)).await;
+    let result = Box::pin(until_stdout_closes(client::run(connecting, arguments, input, out, end), Exit::Io)).await;
     if let Some(guard) = guard {
-        closed(guard).await;
+        wait_for_shutdown(guard).await;
     }
-    went
+    result
 }

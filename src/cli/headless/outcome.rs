@@ -24,8 +24,12 @@ impl OperationOutcome {
                 swapped: *swapped,
                 ..Line::empty(op)
             },
-            Self::Fail { code, why } => Line { e: "fail", code: Some(code.name()), why: Some(why), ..Line::empty(op) },
-            Self::Info { code, why } => Line { e: "info", code: Some(code.name()), why: Some(why), ..Line::empty(op) },
+            Self::Fail { code, why: message } => {
+                Line { e: "fail", code: Some(code.name()), why: Some(message), ..Line::empty(op) }
+            }
+            Self::Info { code, why: message } => {
+                Line { e: "info", code: Some(code.name()), why: Some(message), ..Line::empty(op) }
+            }
         };
         // Serializing plain strings and numbers cannot fail.
         serde_json::to_string(&fields).unwrap_or_default()
@@ -83,6 +87,6 @@ fn json_of(value: &ReplyValue) -> Value {
         ReplyValue::Entries { entries, .. } => {
             entries.iter().map(|(key, value)| json!([text(key), text(value)])).collect()
         }
-        ReplyValue::Refused(why) => why.as_str().into(),
+        ReplyValue::Refused(message) => message.as_str().into(),
     }
 }

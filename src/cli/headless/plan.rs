@@ -9,10 +9,10 @@ use anyhow::Context as _;
 use clap::Args;
 use serde::Serialize;
 
-use super::{AFTER_SIGNAL, Endpoints, Output, OutputArguments};
+use super::{Endpoints, Output, OutputArguments, SIGNAL_GRACE};
 use crate::cli::contexts::TargetError;
 use crate::cli::errors::{NotAllowed, NotReached, with_causes};
-use crate::cli::shutdown::end_of_signals;
+use crate::cli::shutdown::shutdown_on_signal;
 use crate::cli::target::{ClusterTarget, TokenChoice};
 use crate::cli::{Exit, engine_args};
 use crate::engine::EngineDescriptor;
@@ -156,7 +156,7 @@ pub(super) async fn run(
         approval.check(&plan, &target)?;
     }
 
-    let end = end_of_signals(AFTER_SIGNAL, Exit::Failed)?;
+    let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Failed)?;
     let step_count = if approval.dry_run { 0 } else { plan.steps.len() };
     let mut results = Vec::new();
     let mut failure = None;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::ownership::OwnerChange;
-use super::snapshot::tell_start;
+use super::snapshot::print_start_command;
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::node::{DEFAULT_CLUSTER_NAME, cluster_name};
@@ -56,7 +56,7 @@ pub fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let RecoverArguments { data_dir, to, cluster, yes, .. } = arguments;
-    let to = to.clone().unwrap_or_else(|| beside(data_dir));
+    let to = to.clone().unwrap_or_else(|| default_destination(data_dir));
     if resolved(&to).starts_with(resolved(data_dir)) {
         return Err(
             UsageError(format!("{} is inside the old data directory: choose another with --to", to.display())).into()
@@ -68,7 +68,7 @@ pub fn run(
         if let Some(change) = &owner_change {
             change.apply(out)?;
         }
-        tell_result(id, name, &to, out)
+        print_result(id, name, &to, out)
     };
     if let Some(id) = recovery::recovered_before(data_dir, &to, name) {
         return finish(id);
@@ -88,8 +88,8 @@ pub fn run(
         err,
         "- The other members cannot rejoin: add them as new nodes, with new IDs and empty data directories."
     )?;
-    for doubt in survivor.warnings() {
-        writeln!(err, "- Warning: {}", sanitize_str(&doubt))?;
+    for warning in survivor.warnings() {
+        writeln!(err, "- Warning: {}", sanitize_str(&warning))?;
     }
     if !yes {
         write!(err, "Type {id} to continue: ")?;
@@ -104,16 +104,16 @@ pub fn run(
     finish(id)
 }
 
-fn tell_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
+fn print_result(id: NodeId, name: Option<&str>, to: &Path, out: &mut dyn Write) -> anyhow::Result<Exit> {
     writeln!(out, "{id} is the only member of a new cluster in {}; the old directory is kept", to.display())?;
     let name = name.or_else(|| recovery::has_cluster_name(to, DEFAULT_CLUSTER_NAME).then_some(DEFAULT_CLUSTER_NAME));
-    tell_start(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
+    print_start_command(id, &[id], name.unwrap_or("ITS-FORMER-NAME"), to, out)?;
     writeln!(out, "then start the others as new nodes with `node --join`, and add each with `member add`")?;
     Ok(Exit::Fine)
 }
 
 /// Returns the default destination, which is `data_dir` with the suffix `.recovered`.
-fn beside(data_dir: &Path) -> PathBuf {
+fn default_destination(data_dir: &Path) -> PathBuf {
     // `.` and `..` have no name to extend.
     let data_dir = if data_dir.file_name().is_some() { data_dir } else { &resolved(data_dir) };
     let mut name = data_dir.components().as_path().as_os_str().to_owned();

@@ -165,7 +165,7 @@ struct Cluster<'a> {
 impl<'a> BackupDocument<'a> {
     fn of(backup: &'a Backup, file: &Path) -> Self {
         let label = &backup.label;
-        let covers = &backup.snapshot;
+        let meta = &backup.snapshot;
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         Self {
             version: VERSION,
@@ -176,11 +176,11 @@ impl<'a> BackupDocument<'a> {
             program: &label.program,
             machine: &label.machine,
             summary: &label.summary,
-            index: covers.last.index.0,
-            term: covers.last.term.0,
-            voters: names(covers.configuration.voters()),
-            learners: names(covers.configuration.learners()),
-            size_bytes: covers.size_bytes,
+            index: meta.last.index.0,
+            term: meta.last.term.0,
+            voters: names(meta.configuration.voters()),
+            learners: names(meta.configuration.learners()),
+            size_bytes: meta.size_bytes,
             checksum: format!("{:032x}", backup.id),
         }
     }
@@ -224,8 +224,8 @@ pub async fn save(
     };
     let backup = saved.map_err(|error| match error {
         BackupError::Exists => {
-            let why = "the file already exists; choose another name, or add --force";
-            anyhow::Error::from(io::Error::new(io::ErrorKind::AlreadyExists, why))
+            let message = "the file already exists; choose another name, or add --force";
+            anyhow::Error::from(io::Error::new(io::ErrorKind::AlreadyExists, message))
                 .context(format!("writing {}", file.display()))
         }
         BackupError::File(error) => ClusterError::Stores(error).into(),
@@ -238,7 +238,7 @@ pub async fn save(
         },
     })?;
     spool.drain()?;
-    tell(&backup, file, output.output, out)
+    print_summary(&backup, file, output.output, out)
 }
 
 /// Runs `snapshot inspect` or `snapshot restore`, which need no cluster.
@@ -246,19 +246,19 @@ pub fn run(arguments: &SnapshotArguments, out: &mut dyn Write) -> anyhow::Result
     match &arguments.what {
         SnapshotCommand::Save(_) => Ok(Exit::Fine),
         SnapshotCommand::Inspect { file, output } => {
-            tell(&recovery::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
+            print_summary(&recovery::read_backup(&Spool::new(file)?.fill()?.file())?, file, output.output, out)
         }
         SnapshotCommand::Restore(arguments) => restore(arguments, out),
     }
 }
 
-fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
+fn print_summary(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let document = BackupDocument::of(backup, file);
     match output {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&document)?)?,
         Output::Table => {
-            let covers = &backup.snapshot;
+            let meta = &backup.snapshot;
             let BackupDocument { node, program, machine, summary, taken_at, cluster, checksum, .. } = &document;
             let lines = [
                 ("file", document.file.clone()),
@@ -272,11 +272,11 @@ fn tell(backup: &Backup, file: &Path, output: Output, out: &mut dyn Write) -> an
                     ),
                 ),
                 ("up to", format!("entry {} of term {}", document.index, document.term)),
-                ("members", covers.configuration.to_string()),
-                ("size", size(covers.size_bytes)),
+                ("members", meta.configuration.to_string()),
+                ("size", size(meta.size_bytes)),
                 ("checksum", format!("{checksum} (verified)")),
             ];
-            lines.iter().try_for_each(|(what, value)| writeln!(out, "{what:<10}{}", sanitize_str(value)))?;
+            lines.iter().try_for_each(|(label, value)| writeln!(out, "{label:<10}{}", sanitize_str(value)))?;
         }
     }
     Ok(Exit::Fine)
@@ -287,10 +287,10 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
     let spool = Spool::new(file)?.fill()?;
     let backup = recovery::read_backup(&spool.file())?;
     let members = members.as_ref().map_or_else(|| vec![*id], |MemberIds(nodes)| nodes.clone());
-    let wanted =
+    let options =
         RestoreOptions { data_dir: data_dir.clone(), id: *id, members: members.clone(), cluster: cluster.clone() };
     let owner_change = OwnerChange::plan(data_dir, data_dir);
-    recovery::restore(&backup, &wanted)?;
+    recovery::restore(&backup, &options)?;
     if let Some(change) = owner_change {
         change.apply(out)?;
     }
@@ -306,11 +306,11 @@ fn restore(arguments: &RestoreArguments, out: &mut dyn Write) -> anyhow::Result<
         let others: Vec<_> = members.iter().filter(|member| *member != id).map(ToString::to_string).collect();
         writeln!(out, "restore {} too, from copies of the same file and with the same --members", others.join(", "))?;
     }
-    tell_start(*id, &members, &name, data_dir, out)
+    print_start_command(*id, &members, &name, data_dir, out)
 }
 
 /// Prints the command that starts a node in its new data directory.
-pub(super) fn tell_start(
+pub(super) fn print_start_command(
     id: NodeId,
     members: &[NodeId],
     cluster: &str,

@@ -31,8 +31,9 @@ pub struct StatusArguments {
 
 /// Writes the state of the cluster.
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let hand = SessionHandle::take(session);
-    let view = super::observe::view(&hand, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
+    let handle = SessionHandle::take(session);
+    let view =
+        super::observe::view(&handle, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
     write_status(&view, arguments.output.output, out)?;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());

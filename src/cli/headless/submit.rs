@@ -95,7 +95,7 @@ fn parse(
 
 /// Warns about an invisible character in the input. The input is still sent, because the character
 /// may be intentional.
-fn name_hidden(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
+fn warn_about_invisible_characters(words: &[String], err: &mut dyn Write) -> std::io::Result<()> {
     let is_hidden = |c: &char| !c.is_ascii() && !is_safe(c.encode_utf8(&mut [0; 4]));
     match words.iter().flat_map(|word| word.chars()).find(is_hidden) {
         Some(hidden) => writeln!(err, "note: the input contains the invisible character U+{:04X}", u32::from(hidden)),
@@ -111,15 +111,15 @@ pub async fn submit(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = parse(session.commands, "submit", arguments.via, &arguments.command)?;
-    name_hidden(&arguments.command, err)?;
-    let patience = arguments.endpoints.patience();
-    let hand = SessionHandle::take(session);
-    let asked = hand.ask_armed(operation, Access::Operator, &arguments.arm, patience).await;
-    if let AskResult::Answered(Answer::Refused { code: RefusalCode::AccessDenied, why }) = asked {
-        return Err(NotAllowed(why).into());
+    warn_about_invisible_characters(&arguments.command, err)?;
+    let timeout = arguments.endpoints.patience();
+    let handle = SessionHandle::take(session);
+    let response = handle.ask_armed(operation, Access::Operator, &arguments.arm, timeout).await;
+    if let AskResult::Answered(Answer::Refused { code: RefusalCode::AccessDenied, why: message }) = response {
+        return Err(NotAllowed(message).into());
     }
-    let how = Telling { output: arguments.output.output, raw: false, is_read: false };
-    tell(&OperationOutcome::of(asked, hand.commands), hand.commands, how, out, err)
+    let options = PrintOptions { output: arguments.output.output, raw: false, is_read: false };
+    print_outcome(&OperationOutcome::of(response, handle.commands), handle.commands, options, out, err)
 }
 
 /// Runs a query and prints the value.
@@ -134,26 +134,26 @@ pub async fn read(
         level => format!("read {}", level.name()),
     };
     let operation = parse(session.commands, &verb, arguments.via, &arguments.query)?;
-    name_hidden(&arguments.query, err)?;
-    let patience = arguments.endpoints.patience();
-    let hand = SessionHandle::take(session);
-    let outcome = OperationOutcome::of(hand.ask(operation, Some(patience)).await, hand.commands);
-    let how = Telling { output: arguments.output.output, raw: arguments.raw, is_read: true };
-    tell(&outcome, hand.commands, how, out, err)
+    warn_about_invisible_characters(&arguments.query, err)?;
+    let timeout = arguments.endpoints.patience();
+    let handle = SessionHandle::take(session);
+    let outcome = OperationOutcome::of(handle.ask(operation, Some(timeout)).await, handle.commands);
+    let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
+    print_outcome(&outcome, handle.commands, options, out, err)
 }
 
 /// The options for printing an outcome.
 #[derive(Clone, Copy)]
-struct Telling {
+struct PrintOptions {
     output: Output,
     raw: bool,
     is_read: bool,
 }
 
-fn tell(
+fn print_outcome(
     outcome: &OperationOutcome,
     commands: &dyn CommandSet,
-    Telling { output, raw, is_read }: Telling,
+    PrintOptions { output, raw, is_read }: PrintOptions,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
@@ -169,9 +169,11 @@ fn tell(
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}
-        OperationOutcome::Fail { why, .. } if is_read => writeln!(err, "read failed: {why}")?,
-        OperationOutcome::Fail { why, .. } => writeln!(err, "failed without any effect: {why}")?,
-        OperationOutcome::Info { why, .. } => writeln!(err, "outcome unknown, it may still be applied: {why}")?,
+        OperationOutcome::Fail { why: message, .. } if is_read => writeln!(err, "read failed: {message}")?,
+        OperationOutcome::Fail { why: message, .. } => writeln!(err, "failed without any effect: {message}")?,
+        OperationOutcome::Info { why: message, .. } => {
+            writeln!(err, "outcome unknown, it may still be applied: {message}")?
+        }
     }
     let is_done = match outcome {
         // A failed swap exits with an error, so that scripts can use `submit CAS` as a lock.

@@ -14,7 +14,7 @@ use super::{End, Endpoints, Output, OutputArguments, time};
 use crate::cli::Exit;
 use crate::cli::errors::NotReached;
 use crate::cli::lines::Form;
-use crate::cli::repeats::Repeats;
+use crate::cli::repeats::EventCollapser;
 use crate::cli::target::Masking;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::{self, summary};
@@ -56,9 +56,9 @@ impl WatchArguments {
 
 /// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
 pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Write, end: &End) -> anyhow::Result<Exit> {
-    let (hand, mut happened) = SessionHandle::listening(session);
-    let mut view = hand.view.clone();
-    let mut over = pin!(async {
+    let (handle, mut events) = SessionHandle::listening(session);
+    let mut view = handle.view.clone();
+    let mut deadline = pin!(async {
         match arguments.span {
             Some(span) => tokio::time::sleep(span).await,
             None => std::future::pending().await,
@@ -66,7 +66,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     });
     let form = arguments.form();
     let first = tokio::select! {
-        first = hand.settled(arguments.endpoints.patience()) => first,
+        first = handle.settled(arguments.endpoints.patience()) => first,
         () = end.came() => return Ok(Exit::Fine),
     };
     if !is_reached(&first) {
@@ -75,17 +75,17 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     let mut last = standing(form, &first);
     writeln!(out, "{}", status_line(form, &first))?;
     out.flush()?;
-    let mut teller = EventPrinter { form, last_number: 0, repeats: Repeats::new(form) };
+    let mut printer = EventPrinter { form, last_number: 0, repeats: EventCollapser::new(form) };
     loop {
         tokio::select! {
-            () = end.came() => return teller.end(out),
-            () = &mut over => return teller.end(out),
-            told = happened.recv() => {
-                let Some(told) = told else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
-                teller.tell(&told, &hand.view.borrow(), out)?;
+            () = end.came() => return printer.end(out),
+            () = &mut deadline => return printer.end(out),
+            event = events.recv() => {
+                let Some(event) = event else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
+                printer.print(&event, &handle.view.borrow(), out)?;
                 // Print all queued events before flushing.
-                while let Ok(told) = happened.try_recv() {
-                    teller.tell(&told, &hand.view.borrow(), out)?;
+                while let Ok(event) = events.try_recv() {
+                    printer.print(&event, &handle.view.borrow(), out)?;
                 }
                 out.flush()?;
             }
@@ -109,17 +109,17 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
 struct EventPrinter {
     form: Form,
     last_number: u64,
-    repeats: Repeats,
+    repeats: EventCollapser,
 }
 
 impl EventPrinter {
-    fn tell(&mut self, told: &Arc<ClusterEvent>, view: &ClusterView, out: &mut dyn Write) -> anyhow::Result<()> {
-        let missed = if self.last_number > 0 { told.number.saturating_sub(self.last_number + 1) } else { 0 };
-        self.last_number = told.number;
+    fn print(&mut self, event: &Arc<ClusterEvent>, view: &ClusterView, out: &mut dyn Write) -> anyhow::Result<()> {
+        let missed = if self.last_number > 0 { event.number.saturating_sub(self.last_number + 1) } else { 0 };
+        self.last_number = event.number;
         if missed > 0 {
             writeln!(out, "{}", self.form.missed(missed))?;
         }
-        for line in self.repeats.lines(told, view.unix_us_at(told.at_us)) {
+        for line in self.repeats.lines(event, view.unix_us_at(event.at_us)) {
             writeln!(out, "{line}")?;
         }
         Ok(())

@@ -55,27 +55,28 @@ impl WhyArguments {
 }
 
 /// Adds the problems of all Raft groups to an explanation. Returns a prefix for its message.
-fn add_groups(why: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
+fn add_groups(explanation: &mut Explanation, view: &ClusterView, list: &SurveyResult) -> String {
     let followed = format!("in {}, ", safe(if view.name.is_empty() { "the default group" } else { &view.name }));
     let list = match list {
         Ok(list) => list,
         Err(error) => {
-            why.evidence.push(format!("cannot read the other groups: {error}"));
+            explanation.evidence.push(format!("cannot read the other groups: {error}"));
             return followed;
         }
     };
     let causes: Vec<_> = list.causes().iter().map(|(cause, groups)| format!("{cause} in {groups}")).collect();
     let is_specific = |(_, hold): &(_, Hold)| !matches!(hold, Hold::Reported(cause) if cause.is_secondary());
-    let is_explained =
-        why.next_step.is_some() && (!why.reason.is_good() || why.reason.missing().iter().any(is_specific));
+    let is_explained = explanation.next_step.is_some()
+        && (!explanation.reason.is_good() || explanation.reason.missing().iter().any(is_specific));
     if let Some(worst) = list.groups().first().filter(|group| group.state != GroupState::Ok)
-        && (!is_explained || (worst.state == GroupState::Critical && why.reason.is_good() && worst.next_step.is_some()))
+        && (!is_explained
+            || (worst.state == GroupState::Critical && explanation.reason.is_good() && worst.next_step.is_some()))
     {
         let text = format!("ask about the worst group with --group {}", shell_word(&safe(&worst.name)));
-        why.next_step = worst.next_step.clone().or(Some(NextStep { text, command: None }));
+        explanation.next_step = worst.next_step.clone().or(Some(NextStep { text, command: None }));
     }
     let headline = list.stalled().or_else(|| causes.first().filter(|_| !is_explained).cloned());
-    why.evidence.splice(..0, causes.into_iter().filter(|cause| Some(cause) != headline.as_ref()));
+    explanation.evidence.splice(..0, causes.into_iter().filter(|cause| Some(cause) != headline.as_ref()));
     headline.map(|headline| format!("{headline}; {followed}")).unwrap_or(followed)
 }
 
@@ -87,9 +88,9 @@ pub async fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let hand = SessionHandle::take(session);
+    let handle = SessionHandle::take(session);
     let mut groups = groups.filter(|_| arguments.about.is_empty());
-    let (view, list) = observe::diagnosis(&hand, &mut groups, arguments.endpoints.patience()).await;
+    let (view, list) = observe::diagnosis(&handle, &mut groups, arguments.endpoints.patience()).await;
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {
@@ -99,20 +100,20 @@ pub async fn run(
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let mut why = insight::answer(&view, topic);
-    let prefix = list.map(|list| add_groups(&mut why, &view, &list)).unwrap_or_default();
-    let document = || WhyDocument::new(&view, topic, &why, &prefix);
-    let is_there = why.refusal().is_none();
+    let mut explanation = insight::answer(&view, topic);
+    let prefix = list.map(|list| add_groups(&mut explanation, &view, &list)).unwrap_or_default();
+    let document = || WhyDocument::new(&view, topic, &explanation, &prefix);
+    let exists = explanation.refusal().is_none();
     match arguments.output.output {
         Output::Table => {
             let form = Form::for_people();
-            let sentence = format!("{prefix}{}", why.sentence());
-            let to: &mut dyn Write = if is_there { &mut *out } else { &mut *err };
-            writeln!(to, "{}", form.spell(&sentence))?;
-            for line in why.evidence.iter().filter(|_| is_there) {
+            let summary = format!("{prefix}{}", explanation.sentence());
+            let to: &mut dyn Write = if exists { &mut *out } else { &mut *err };
+            writeln!(to, "{}", form.spell(&summary))?;
+            for line in explanation.evidence.iter().filter(|_| exists) {
                 writeln!(to, "  {}", form.spell(line))?;
             }
-            if let Some(next) = &why.next_step {
+            if let Some(next) = &explanation.next_step {
                 writeln!(to, "next: {}", form.spell(&next.to_string()))?;
             }
         }
@@ -122,5 +123,5 @@ pub async fn run(
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());
     }
-    Ok(if is_there { Exit::Fine } else { Exit::Failed })
+    Ok(if exists { Exit::Fine } else { Exit::Failed })
 }

@@ -24,7 +24,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::NodeArguments;
 use crate::cli::errors::ConfigError;
-use crate::cli::parse::{address, list_parts, node_id, text_of};
+use crate::cli::parse::{address, list_parts, node_id, read_settings_file};
 use crate::raft::NodeId;
 use crate::server::host::has_node_data;
 use crate::util::settings::{describe_toml_error, resolve_path_unless};
@@ -131,7 +131,7 @@ pub struct NodeFile {
 impl NodeFile {
     /// Reads a file, and resolves the paths in it.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let mut config = Self::parse(path, text_of(path)?)?;
+        let mut config = Self::parse(path, read_settings_file(path)?)?;
         let mut values = config.values.clone();
         for (key, setting) in values.paths_mut() {
             let Some(written) = setting else { continue };
@@ -150,22 +150,22 @@ impl NodeFile {
     /// Parses the text of a settings file. `path` is only used in errors.
     pub fn parse(path: &Path, text: String) -> Result<Self, ConfigError> {
         if let Some((line, key)) = setting_below_peers(&text) {
-            let why = format!("`{key}` is below [peers], so it is parsed as a member: move it above that line");
-            return Err(ConfigError::Line { path: path.to_owned(), line, why });
+            let message = format!("`{key}` is below [peers], so it is parsed as a member: move it above that line");
+            return Err(ConfigError::Line { path: path.to_owned(), line, why: message });
         }
         let values = toml::from_str(&text).map_err(|error: toml::de::Error| {
-            let (line, why) = describe_toml_error(&text, &error, example);
-            ConfigError::Line { path: path.to_owned(), line, why }
+            let (line, message) = describe_toml_error(&text, &error, example);
+            ConfigError::Line { path: path.to_owned(), line, why: message }
         })?;
         Ok(Self { values, warnings: Vec::new(), path: path.to_owned(), text })
     }
 
     /// Returns an error about the value of `key`, with its line number.
-    pub(super) fn invalid(&self, key: &'static str, why: String) -> ConfigError {
+    pub(super) fn invalid(&self, key: &'static str, message: String) -> ConfigError {
         let sets_key = |line: &str| line.split_once('=').is_some_and(|(name, _)| name.trim().trim_matches('"') == key);
         let table = format!("[{key}]");
         let line = self.text.lines().position(|line| sets_key(line) || line.trim() == table).map_or(1, |line| line + 1);
-        ConfigError::Value { place: format!("{}:{line}: ", self.path.display()), key, why }
+        ConfigError::Value { place: format!("{}:{line}: ", self.path.display()), key, why: message }
     }
 }
 

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 use super::Exit;
 use super::errors::ConfigError;
-use super::shutdown::LEFTOVERS;
+use super::shutdown::RUNTIME_SHUTDOWN_TIMEOUT;
 use super::stdio::Printer;
 use super::telemetry::{self, Telemetry};
 use super::trace_file::TraceFile;
@@ -37,7 +37,7 @@ use settings::Settings;
 pub(super) use settings::{DEFAULT_CLUSTER_NAME, cluster_name};
 
 /// The delay between a panic and the exit, during which consoles can be notified.
-const LAST_WORDS: Duration = Duration::from_millis(1_500);
+const PANIC_GRACE: Duration = Duration::from_millis(1_500);
 
 /// Runs the startup checks on a settings file. Returns whether the node still needs `--bootstrap`.
 pub(super) fn check_file(path: &Path) -> anyhow::Result<bool> {
@@ -62,7 +62,7 @@ pub fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
         Ok(settings) => settings,
         // Without a settings file, an invalid setting is a usage error.
         Err(error @ (ConfigError::Missing(_) | ConfigError::Value { .. })) if !from_file => {
-            say(&format!("raft-tui: {error}"));
+            print_stderr(&format!("raft-tui: {error}"));
             return Ok(Exit::Usage);
         }
         Err(error) => return Err(error.into()),
@@ -85,14 +85,14 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     let exit = runtime.block_on(async {
         let reopening = |kind| signal(kind).context("installing signal handlers");
         let reopening = [reopening(SignalKind::hangup())?, reopening(SignalKind::user_defined1())?];
-        let mut urged = urged_to_end(die_with_parent)?;
-        let mut again = urged.clone();
+        let mut request = listen_for_shutdown(die_with_parent)?;
+        let mut second_request = request.clone();
         let mut end = std::pin::pin!(async move {
-            let _ = urged.wait_for(|urged| *urged >= Urged::Once).await;
+            let _ = request.wait_for(|request| *request >= ShutdownRequest::Graceful).await;
             service::notify("STOPPING=1");
         });
-        let at_once = async move {
-            let _ = again.wait_for(|urged| *urged >= Urged::Again).await;
+        let immediate = async move {
+            let _ = second_request.wait_for(|request| *request >= ShutdownRequest::Immediate).await;
         };
         let id = node.id;
         let cluster = node.cluster.clone();
@@ -100,43 +100,43 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
             () = &mut end => return Ok(Exit::Fine),
             started = host::start(node) => started,
         };
-        let (host, monitoring) = monitored(started?).await?;
+        let (host, monitoring) = start_monitoring(started?).await?;
         if let Some(trace) = &trace {
-            trace.beginning().begin();
+            trace.start_signal().begin();
         }
         telemetry.open(&log_file)?;
         telemetry::install_panic_hook(log_file.clone(), || ());
-        end_after_panics();
+        exit_on_panic();
         let peers = host.peer_address();
         let consoles = host.control_address();
-        let hello = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
-        say(&hello);
-        tracing::info!("{hello}");
-        tell_warnings(&host);
-        service::notify(&format!("READY=1\nSTATUS={hello}"));
+        let banner = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
+        print_stderr(&banner);
+        tracing::info!("{banner}");
+        print_warnings(&host);
+        service::notify(&format!("READY=1\nSTATUS={banner}"));
         if let Some(file) = &ready_file {
-            tell_ready(file, &host, monitoring.as_ref(), id.0)
+            write_ready_file(file, &host, monitoring.as_ref(), id.0)
                 .with_context(|| format!("writing {}", file.display()))?;
         }
         let ended = tokio::select! {
-            ended = host.run(end, at_once) => ended,
+            ended = host.run(end, immediate) => ended,
             never = reopen_log(&telemetry, &log_file, reopening) => match never {},
         };
         anyhow::Ok(match ended {
             Ended::Stopped => Exit::Fine,
             Ended::Halted { message, reason } => {
                 let is_removed = reason == HaltReason::Removed;
-                say(&if is_removed {
+                print_stderr(&if is_removed {
                     format!("raft-tui: {message}")
                 } else {
                     format!("raft-tui: {id} halted: {message}")
                 });
                 // An injected disk failure gets the same exit code as a real one.
-                if reason == HaltReason::Injected { Exit::Io } else { Exit::of_trouble(reason) }
+                if reason == HaltReason::Injected { Exit::Io } else { Exit::from_halt_reason(reason) }
             }
         })
     });
-    runtime.shutdown_timeout(LEFTOVERS);
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
     let exit = match (trace.map(TraceFile::finish), exit) {
         (Some(Err(error)), Ok(Exit::Fine)) => Err(error),
         (Some(_) | None, exit) => exit,
@@ -145,24 +145,24 @@ fn serve(settings: Settings, die_with_parent: bool) -> anyhow::Result<Exit> {
     exit
 }
 
-async fn monitored(host: Host) -> anyhow::Result<(Host, Option<Monitoring>)> {
+async fn start_monitoring(host: Host) -> anyhow::Result<(Host, Option<Monitoring>)> {
     let (host, monitoring) = host.with_monitoring().await?;
     if let Some(address) = monitoring.as_ref().map(Monitoring::address) {
-        say(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
+        print_stderr(&format!("raft-tui node: /metrics, /livez and /readyz on {address}"));
         tracing::info!(%address, "the monitoring port is open");
     }
     Ok((host, monitoring))
 }
 
-fn tell_warnings(host: &Host) {
+fn print_warnings(host: &Host) {
     for warning in host.warnings() {
-        say(&format!("raft-tui: {warning}"));
+        print_stderr(&format!("raft-tui: {warning}"));
         tracing::warn!("{warning}");
     }
-    if let Some(to_do) = host.join_instructions() {
-        tracing::info!("{to_do}");
+    if let Some(instructions) = host.join_instructions() {
+        tracing::info!("{instructions}");
         // A closed standard output must not stop the node.
-        let _ = writeln!(io::stdout(), "{to_do}");
+        let _ = writeln!(io::stdout(), "{instructions}");
     }
 }
 
@@ -183,19 +183,19 @@ async fn reopen_log(telemetry: &Telemetry, log_file: &Path, [mut hangup, mut use
 
 /// The kind of shutdown that has been requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Urged {
-    Never,
+enum ShutdownRequest {
+    None,
     /// The first SIGTERM was received. A leader may transfer its leadership before it stops.
-    Once,
+    Graceful,
     /// A second signal or a keyboard signal was received, or the parent process has exited.
-    Again,
+    Immediate,
 }
 
 /// Listens for shutdown requests. Must be called within a tokio runtime.
-fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>> {
+fn listen_for_shutdown(die_with_parent: bool) -> anyhow::Result<watch::Receiver<ShutdownRequest>> {
     let mut signals = Signals::listen(signals::SERVICE_TERMINATION_SIGNALS).context("installing signal handlers")?;
     let orphaned = die_with_parent.then(orphaned).transpose().context("watching standard input")?;
-    let (urge, urged) = watch::channel(Urged::Never);
+    let (sender, request) = watch::channel(ShutdownRequest::None);
     tokio::spawn(async move {
         let mut orphaned = std::pin::pin!(async move {
             match orphaned {
@@ -204,47 +204,51 @@ fn urged_to_end(die_with_parent: bool) -> anyhow::Result<watch::Receiver<Urged>>
             }
         });
         loop {
-            let how = tokio::select! {
+            let signal_name = tokio::select! {
                 name = signals.next() => Some(name),
                 () = &mut orphaned => None,
             };
-            let is_first = *urge.borrow() == Urged::Never;
-            urge.send_replace(if is_first && how == Some("SIGTERM") { Urged::Once } else { Urged::Again });
-            if how.is_none() {
+            let is_first = *sender.borrow() == ShutdownRequest::None;
+            sender.send_replace(if is_first && signal_name == Some("SIGTERM") {
+                ShutdownRequest::Graceful
+            } else {
+                ShutdownRequest::Immediate
+            });
+            if signal_name.is_none() {
                 return std::future::pending().await;
             }
         }
     });
-    Ok(urged)
+    Ok(request)
 }
 
 /// Returns a receiver that completes when standard input is closed. The read runs on a separate
 /// thread, because it cannot be canceled.
 fn orphaned() -> io::Result<tokio::sync::oneshot::Receiver<()>> {
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (notify, receiver) = tokio::sync::oneshot::channel();
     std::thread::Builder::new().name("parent".into()).spawn(move || {
         // A read error counts as the end of the input.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        let _ = tell.send(());
+        let _ = notify.send(());
     })?;
-    Ok(told)
+    Ok(receiver)
 }
 
 /// Makes a panic on any thread exit the process, after a short delay to notify consoles.
-fn end_after_panics() {
-    let tell = std::panic::take_hook();
+fn exit_on_panic() {
+    let notify = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        tell(panic);
-        let what = panic.payload_as_str().map_or_else(|| "no message".to_owned(), sanitize_str);
-        say(&format!("raft-tui crashed because of a bug: {what}"));
+        notify(panic);
+        let message = panic.payload_as_str().map_or_else(|| "no message".to_owned(), sanitize_str);
+        print_stderr(&format!("raft-tui crashed because of a bug: {message}"));
         std::thread::spawn(|| {
-            std::thread::sleep(LAST_WORDS);
+            std::thread::sleep(PANIC_GRACE);
             std::process::exit(Exit::Broken as i32);
         });
     }));
 }
 
-fn say(line: &str) {
+fn print_stderr(line: &str) {
     let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
     // A failure to write to standard error cannot be reported.
     let _ = writeln!(io::stderr(), "{}", super::lines::Form::for_people().spell(&line));
@@ -252,7 +256,7 @@ fn say(line: &str) {
 
 /// Writes the node's addresses to a file. The file is renamed into place, so it is never seen
 /// incomplete.
-fn tell_ready(file: &Path, host: &Host, monitoring: Option<&Monitoring>, id: u64) -> io::Result<()> {
+fn write_ready_file(file: &Path, host: &Host, monitoring: Option<&Monitoring>, id: u64) -> io::Result<()> {
     let ready = json!({
         "version": VERSION,
         "pid": std::process::id(),
@@ -263,9 +267,9 @@ fn tell_ready(file: &Path, host: &Host, monitoring: Option<&Monitoring>, id: u64
     });
     let mut name = file.as_os_str().to_owned();
     name.push(".new");
-    let beside = PathBuf::from(name);
+    let temporary = PathBuf::from(name);
     let mut options = OpenOptions::new();
-    let mut new = options.write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+    let mut new = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
     writeln!(new, "{ready}")?;
-    fs::rename(&beside, file)
+    fs::rename(&temporary, file)
 }

@@ -22,18 +22,18 @@ fn words(line: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_session_of_a_client_is_what_stands_in_the_golden_files() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/client");
-    let asked = std::fs::read_to_string(folder.join("session.jsonl")).expect("it is there");
-    let wanted = std::fs::read_to_string(folder.join("session.answers.jsonl")).unwrap_or_default();
+async fn client_responses_match_golden_file() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/client");
+    let requests = std::fs::read_to_string(dir.join("session.jsonl")).expect("the file should exist");
+    let expected = std::fs::read_to_string(dir.join("session.answers.jsonl")).unwrap_or_default();
     let (session, guard) = started(1, &["wait leader"]).await;
     let (sender, typed) = Typed::new();
     let mut out = Shared::default();
     let written = out.clone();
     let typing = async {
         // Send one request at a time, so that the order of the responses is deterministic.
-        for (number, line) in asked.lines().enumerate() {
-            sender.send(line.to_owned()).expect("it reads");
+        for (number, line) in requests.lines().enumerate() {
+            sender.send(line.to_owned()).expect("the receiver should be open");
             let answered = async {
                 while written.lines().len() <= number {
                     tokio::time::sleep(Duration::from_millis(1)).await;
@@ -47,16 +47,16 @@ async fn the_session_of_a_client_is_what_stands_in_the_golden_files() {
     let end = End::never();
     let (exit, ()) =
         tokio::join!(client::run(ready(Ok(session)), &arguments, BufReader::new(typed), &mut out, &end), typing);
-    assert_eq!(exit.expect("it is written"), Exit::Failed, "lines that make no sense were among them");
+    assert_eq!(exit.expect("writing should succeed"), Exit::Failed, "the input contains invalid lines");
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(folder.join("session.answers.jsonl"), written.text()).expect("it can be written");
+        std::fs::write(dir.join("session.answers.jsonl"), written.text()).expect("the file should be writable");
     }
-    assert_eq!(written.text(), wanted, "run with BLESS=1 if it should be so, and look at the difference");
+    assert_eq!(written.text(), expected, "if the change is intended, run with BLESS=1");
     guard.ended().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_end_of_the_input_waits_for_all_that_is_under_way() {
+async fn client_finishes_pending_requests_after_input_ends() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let lines: Vec<String> =
         (0..3_000).map(|op| format!("{{\"op\":{op},\"f\":\"incr\",\"k\":\"n\",\"a\":1}}\n")).collect();
@@ -64,11 +64,12 @@ async fn the_end_of_the_input_waits_for_all_that_is_under_way() {
     let mut out = Vec::new();
     let arguments = ClientArguments::default();
     let input = std::io::Cursor::new(lines.into_bytes());
-    let exit =
-        client::run(ready(Ok(session)), &arguments, input, &mut out, &End::never()).await.expect("it is written");
+    let exit = client::run(ready(Ok(session)), &arguments, input, &mut out, &End::never())
+        .await
+        .expect("the command should run");
     assert_eq!(exit, Exit::Fine);
     let answers: Vec<serde_json::Value> = String::from_utf8(out)
-        .expect("it is text")
+        .expect("the output should be UTF-8")
         .lines()
         .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}")))
         .collect();
@@ -83,7 +84,7 @@ async fn the_end_of_the_input_waits_for_all_that_is_under_way() {
 }
 
 #[test]
-fn words_of_a_command_line_are_quoted_only_where_they_would_fall_apart() {
+fn arguments_are_quoted_only_when_needed() {
     let line = |words: &[&str]| {
         default_commands().join_words(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
     };
@@ -95,12 +96,12 @@ fn words_of_a_command_line_are_quoted_only_where_they_would_fall_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_submitted_can_be_read_and_bytes_come_back_as_they_are() {
+async fn read_prints_raw_bytes_and_submit_prints_json() {
     let (session, guard) = started(1, &["wait leader", "submit SET city \"New\\nYork\""]).await;
     let mut out = Vec::new();
     let mut err = Vec::new();
     let arguments = ReadArguments { query: words("city"), raw: true, ..ReadArguments::default() };
-    let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("it is written");
+    let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice(), err.as_slice()), (Exit::Fine, &b"New\nYork"[..], &b""[..]));
     guard.ended().await;
 
@@ -109,14 +110,14 @@ async fn what_is_submitted_can_be_read_and_bytes_come_back_as_they_are() {
     let mut err = Vec::new();
     let output = OutputArguments { output: Output::Json };
     let arguments = SubmitArguments { command: words("INCR n 7"), output, ..SubmitArguments::default() };
-    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
+    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!(exit, Exit::Fine);
     assert_eq!(String::from_utf8_lossy(&out), "{\"version\":2,\"op\":1,\"e\":\"ok\",\"r\":7,\"term\":1,\"i\":3}\n");
     guard.ended().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_local_read_is_answered_where_nobody_leads() {
+async fn only_local_reads_succeed_without_quorum() {
     for (level, via, answered) in [
         (Level::Local, Some(NodeId(2)), true),
         (Level::Local, None, true),
@@ -129,21 +130,21 @@ async fn a_local_read_is_answered_where_nobody_leads() {
         let mut err = Vec::new();
         let mut arguments = ReadArguments { query: words("city"), level, via, ..ReadArguments::default() };
         arguments.endpoints.timeout = Some(Duration::from_secs(if answered { 30 } else { 1 }));
-        let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("it is written");
-        let wanted = if answered { (Exit::Fine, &b"Oslo\n"[..]) } else { (Exit::Failed, &b""[..]) };
-        assert_eq!((exit, out.as_slice()), wanted, "{level:?} via {via:?}: {}", String::from_utf8_lossy(&err));
+        let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
+        let expected = if answered { (Exit::Fine, &b"Oslo\n"[..]) } else { (Exit::Failed, &b""[..]) };
+        assert_eq!((exit, out.as_slice()), expected, "{level:?} via {via:?}: {}", String::from_utf8_lossy(&err));
         guard.ended().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
+async fn submit_distinguishes_failure_from_unknown_outcome() {
     // The state machine rejects this command, so it certainly has no effect.
     let (session, guard) = started(1, &["wait leader", "submit SET a text"]).await;
     let mut out = Vec::new();
     let mut err = Vec::new();
     let arguments = SubmitArguments { command: words("INCR a"), ..SubmitArguments::default() };
-    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
+    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
     assert!(String::from_utf8_lossy(&err).starts_with("failed without any effect"), "{err:?}");
     guard.ended().await;
@@ -155,7 +156,7 @@ async fn what_is_not_applied_is_told_apart_from_what_nobody_knows() {
     let via = session.view.borrow().leader().map(|leader| leader.id);
     let mut arguments = SubmitArguments { command: words("SET a 1"), via, ..SubmitArguments::default() };
     arguments.endpoints.timeout = Some(Duration::from_millis(50));
-    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
+    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
     assert!(String::from_utf8_lossy(&err).starts_with("outcome unknown, it may still be applied"), "{err:?}");
     guard.ended().await;
@@ -169,16 +170,17 @@ fn plan(script: &str) -> anyhow::Result<Script> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_script_is_carried_out_in_order_and_ends_at_the_first_failure() {
+async fn script_runs_in_order_and_stops_at_first_failure() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let mut out = Vec::new();
     let mut err = Vec::new();
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
     let script = "# a drill\nsubmit SET a 1\n\ncrash leader\nwait leader\nread a\ncrash n9\nsubmit SET a 2\n";
-    let plan = plan(script).expect("it is understood");
-    let exit = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("it is written");
+    let plan = plan(script).expect("the script should parse");
+    let exit =
+        ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("the command should run");
     assert_eq!(exit, Exit::Failed);
-    let text = String::from_utf8(out).expect("it is text");
+    let text = String::from_utf8(out).expect("the output should be UTF-8");
     let marks: String = text.lines().filter_map(|line| line.chars().next()).collect();
     assert_eq!(marks, "====!", "{text}");
     assert!(text.contains("= read a: 1 "), "{text}");
@@ -186,33 +188,33 @@ async fn a_script_is_carried_out_in_order_and_ends_at_the_first_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_takes_a_leader_away_is_not_begun_without_a_yes() {
+async fn script_that_crashes_leader_requires_yes() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let view = session.view.clone();
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let plan = plan("submit SET a 1\ncrash leader\n").expect("it is understood");
+    let plan = plan("submit SET a 1\ncrash leader\n").expect("the script should parse");
     let arguments = CtlArguments::default();
-    let went = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
-    let error = went.expect_err("it is not allowed");
+    let result = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await;
+    let error = result.expect_err("the script should need confirmation");
     assert!(error.is::<NotAllowed>() && Exit::of(&error) == Exit::Refused, "{error}");
     // The leader's term is not checked, because a split vote may have increased it.
-    let says = |what| error.to_string().contains(what);
-    assert!(says("which leads term ") && says("; 1 of 3 nodes would stop counting"), "{error}");
+    let mentions = |what| error.to_string().contains(what);
+    assert!(mentions("which leads term ") && mentions("; 1 of 3 nodes would stop counting"), "{error}");
     assert!(out.is_empty(), "nothing was begun");
     assert_eq!(view.borrow().clients.applied, 0);
     guard.ended().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_are_forced_only_by_the_name_of_their_cluster() {
+async fn forced_member_removal_requires_cluster_name() {
     let (session, guard) = started(3, &["wait leader", "crash n3", "wait leader"]).await;
     let name = session.view.borrow().name.clone();
     let view = session.view.clone();
-    let plan = plan("member force remove n2").expect("it is understood");
+    let plan = plan("member force remove n2").expect("the script should parse");
     let arguments = CtlArguments { yes: true, ..CtlArguments::default() };
-    let went = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &End::never()).await;
-    let error = went.expect_err("it is not allowed");
+    let result = ctl::run(session, &arguments, &plan, &mut Vec::new(), &mut Vec::new(), &End::never()).await;
+    let error = result.expect_err("the script should need confirmation");
     assert!(Exit::of(&error) == Exit::Refused, "{error}");
     assert!(error.to_string().ends_with(&format!("Add --confirm {name} to proceed")), "{error}");
     assert_eq!(view.borrow().members.voters().len(), 3);
@@ -220,8 +222,8 @@ async fn members_are_forced_only_by_the_name_of_their_cluster() {
 }
 
 #[test]
-fn a_script_with_a_line_that_makes_no_sense_is_refused_as_a_whole_with_its_number() {
-    let error = plan("status\nfrobnicate n1\n").expect_err("it makes no sense");
+fn invalid_script_is_rejected_with_line_number() {
+    let error = plan("status\nfrobnicate n1\n").expect_err("the script should be rejected");
     assert!(error.to_string().starts_with("line 2: `frobnicate`"), "{error}");
     assert_eq!(Exit::of(&error), Exit::Usage);
 }

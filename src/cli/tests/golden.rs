@@ -32,25 +32,25 @@ use crate::support::headless::Shared;
 use crate::support::views::{ALL, applied_answer, deaf, drill, half_heard, healthy, value_answer};
 
 /// Compares text with a golden file, or updates the file if `BLESS` is set.
-fn compare(name: &str, found: &str) {
+fn compare(name: &str, actual: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/headless").join(name);
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, found).expect("it can be written");
+        std::fs::write(&path, actual).expect("the file should be writable");
     }
-    let wanted = std::fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, wanted, "{name}; if it should be so, run with BLESS=1 and look at the difference");
+    let expected = std::fs::read_to_string(&path).unwrap_or_default();
+    assert_eq!(actual, expected, "{name}; if the change is intended, run with BLESS=1");
 }
 
 /// The cluster's side of a mock session.
-struct Played {
-    asked: mpsc::Receiver<Request>,
-    told: mpsc::Sender<Observation>,
+struct MockCluster {
+    requests: mpsc::Receiver<Request>,
+    sender: mpsc::Sender<Observation>,
     view: latest::Sender<Arc<ClusterView>>,
 }
 
-fn played(view: ClusterView) -> (Session, Played) {
-    let (operations, asked) = mpsc::channel(16);
-    let (told, observations) = mpsc::channel(64);
+fn mock_cluster(view: ClusterView) -> (Session, MockCluster) {
+    let (operations, requests) = mpsc::channel(16);
+    let (sender, observations) = mpsc::channel(64);
     let (published, view) = latest::channel(Arc::new(view));
     (
         Session {
@@ -62,23 +62,23 @@ fn played(view: ClusterView) -> (Session, Played) {
             backups: Backups::default(),
             clients: SessionClients::default(),
         },
-        Played { asked, told, view: published },
+        MockCluster { requests, sender, view: published },
     )
 }
 
-impl Played {
-    async fn happens(&self, number: u64, what: ClusterEventKind) {
+impl MockCluster {
+    async fn send_event(&self, number: u64, what: ClusterEventKind) {
         let happened = ClusterEvent { number, at_us: 61_002_000 + number, what };
-        self.told.send(Observation::Event(Arc::new(happened))).await.expect("it is heard");
+        self.sender.send(Observation::Event(Arc::new(happened))).await.expect("the receiver should be open");
     }
 
     /// Responds to each request with the next of `answers`, and then with `Answer::Done`.
     async fn answers(mut self, answers: Vec<Answer>) {
         let mut answers = answers.into_iter();
-        while let Some(Request { id, .. }) = self.asked.recv().await {
+        while let Some(Request { id, .. }) = self.requests.recv().await {
             let answer = answers.next().unwrap_or_else(|| Answer::Done("all nodes stopped".into()));
             // The command may already have dropped its session.
-            let _ = self.told.send(Observation::Answered { id, answer }).await;
+            let _ = self.sender.send(Observation::Answered { id, answer }).await;
         }
     }
 }
@@ -103,7 +103,7 @@ fn value() -> Answer {
 }
 
 #[test]
-fn the_json_of_a_check_is_what_stands_in_the_golden_files() {
+fn check_json_matches_golden_files() {
     let plain = CheckArguments { expect: 5, ..CheckArguments::default() };
     let bounds =
         CheckArguments { lag_critical: Some(40), seen_critical: Some(Duration::from_secs(2)), ..plain.clone() };
@@ -117,26 +117,26 @@ fn the_json_of_a_check_is_what_stands_in_the_golden_files() {
     ];
     for (name, verdict, exit) in verdicts {
         let mut out = Vec::new();
-        assert_eq!(verdict.write(Output::Json, &mut out).expect("it is written"), exit);
-        let document: serde_json::Value = serde_json::from_slice(&out).expect("it is JSON");
+        assert_eq!(verdict.write(Output::Json, &mut out).expect("writing should succeed"), exit);
+        let document: serde_json::Value = serde_json::from_slice(&out).expect("the JSON should be valid");
         assert_eq!((&document["version"], &document["exit"]), (&VERSION.into(), &(exit as u8).into()), "{document}");
-        compare(&format!("{name}.json"), &String::from_utf8(out).expect("it is text"));
+        compare(&format!("{name}.json"), &String::from_utf8(out).expect("the output should be UTF-8"));
         let mut line = Vec::new();
-        verdict.write(Output::Jsonl, &mut line).expect("it is written");
-        let line = String::from_utf8(line).expect("it is text");
+        verdict.write(Output::Jsonl, &mut line).expect("writing should succeed");
+        let line = String::from_utf8(line).expect("the output should be UTF-8");
         assert_eq!(line.lines().count(), 1);
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&line).expect("it is JSON"), document);
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&line).expect("the JSON should be valid"), document);
     }
 }
 
 #[test]
-fn the_figures_of_a_load_are_what_stands_in_the_golden_files() {
+fn load_json_matches_golden_files() {
     let shown = |tally: &Tally, interrupted| {
         let json = tally.json(4, Duration::from_millis(2_500), interrupted);
         assert_eq!(json["version"], VERSION, "{json}");
-        serde_json::to_string_pretty(&json).expect("it is written") + "\n"
+        serde_json::to_string_pretty(&json).expect("writing should succeed") + "\n"
     };
-    let mut tally = Tally::new().expect("there is memory");
+    let mut tally = Tally::new().expect("the histogram should be created");
     compare("load_nothing.json", &shown(&tally, true));
     let ok = OperationOutcome::of(AskResult::Answered(applied()), default_commands());
     for number in 1..=1_000 {
@@ -149,8 +149,8 @@ fn the_figures_of_a_load_are_what_stands_in_the_golden_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lines_of_a_watch_are_what_stands_in_the_golden_file() {
-    let (session, played) = played(healthy(3));
+async fn watch_json_matches_golden_file() {
+    let (session, mock_cluster) = mock_cluster(healthy(3));
     let (call, end) = End::new();
     let mut out = Shared::default();
     let written = out.clone();
@@ -162,35 +162,35 @@ async fn the_lines_of_a_watch_are_what_stands_in_the_golden_file() {
         };
         tokio::time::timeout(Duration::from_secs(30), reached).await.unwrap_or_else(|_| panic!("{}", written.text()));
     };
-    let playing = async {
+    let task = async {
         lines(1).await;
-        played.happens(1, leads()).await;
+        mock_cluster.send_event(1, leads()).await;
         lines(2).await;
-        played.happens(2, crashed()).await;
+        mock_cluster.send_event(2, crashed()).await;
         lines(3).await;
-        played.happens(9, ClusterEventKind::Faults { what: "cut n3>n2".into() }).await;
+        mock_cluster.send_event(9, ClusterEventKind::Faults { what: "cut n3>n2".into() }).await;
         lines(5).await;
-        played.view.send_replace(Arc::new(troubled()));
+        mock_cluster.view.send_replace(Arc::new(troubled()));
         lines(6).await;
         call.send_replace(true);
     };
     let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
-    let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), playing);
-    assert_eq!(exit.expect("it is written"), Exit::Fine);
+    let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), task);
+    assert_eq!(exit.expect("writing should succeed"), Exit::Fine);
     compare("watch.jsonl", &written.text());
 }
 
 fn ctl_arguments(line: &[&str]) -> CtlArguments {
     let line = ["raft-tui", "ctl"].iter().chain(line);
-    match Arguments::try_parse_from(line).expect("it makes sense").command {
+    match Arguments::try_parse_from(line).expect("the arguments should parse").command {
         Some(Command::Headless(Headless::Ctl(arguments))) => arguments,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_answers_of_ctl_are_what_stands_in_the_golden_file() {
-    let (session, played) = played(healthy(3));
+async fn ctl_json_matches_golden_file() {
+    let (session, mock_cluster) = mock_cluster(healthy(3));
     let arguments = ctl_arguments(&["--script", "-", "-o", "json"]);
     let script = "wait leader\n# a comment\nsubmit SET city Oslo\nread city\nstatus\nrestart n1\nheal\n";
     let plan = Script::Lines(script.to_owned());
@@ -201,19 +201,20 @@ async fn the_answers_of_ctl_are_what_stands_in_the_golden_file() {
         Answer::Status(Arc::new(half_heard())),
         Answer::Refused { code: RefusalCode::Invalid, why: "n1 runs".into() },
     ];
-    let playing = tokio::spawn(played.answers(answers));
+    let task = tokio::spawn(mock_cluster.answers(answers));
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let exit = ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("it is written");
+    let exit =
+        ctl::run(session, &arguments, &plan, &mut out, &mut err, &End::never()).await.expect("the command should run");
     assert_eq!(exit, Exit::Failed, "a script ends at the first that fails");
     assert!(err.is_empty());
-    playing.await.expect("it ended");
-    compare("ctl.jsonl", &String::from_utf8(out).expect("it is text"));
+    task.await.expect("the task should not panic");
+    compare("ctl.jsonl", &String::from_utf8(out).expect("the output should be UTF-8"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
-    let (session, played) = played(healthy(3));
+async fn plain_json_matches_golden_file() {
+    let (session, mock_cluster) = mock_cluster(healthy(3));
     let script = "wait leader\nsubmit SET city Oslo\nread city\nstatus\nsubmit SET a b\nsubmit SET c d\nisolate n1\n\
                   wait converged\ncrsh \u{7}\n";
     let answers = vec![
@@ -236,17 +237,17 @@ async fn the_lines_of_a_session_as_json_are_what_stands_in_the_golden_file() {
     ];
     // Queue the events before the first response. The gap in their numbers simulates dropped
     // events.
-    played.happens(1, leads()).await;
-    played.happens(2, crashed()).await;
-    played.happens(9, ClusterEventKind::Clock { what: "the clock stands still".into() }).await;
-    let playing = tokio::spawn(played.answers(answers));
+    mock_cluster.send_event(1, leads()).await;
+    mock_cluster.send_event(2, crashed()).await;
+    mock_cluster.send_event(9, ClusterEventKind::Clock { what: "the clock stands still".into() }).await;
+    let task = tokio::spawn(mock_cluster.answers(answers));
     let (output, mut taken) = tokio::io::duplex(1 << 20);
     let never = std::future::pending();
     let exit = run_plain(session, script.as_bytes(), output, Form::Json, never).await;
     assert_eq!(exit, Exit::Failed);
-    playing.await.expect("it ended");
+    task.await.expect("the task should not panic");
     let mut text = String::new();
-    taken.read_to_string(&mut text).await.expect("it is text");
+    taken.read_to_string(&mut text).await.expect("the output should be UTF-8");
     let program = format!("\"program\":\"{}\"", env!("CARGO_PKG_VERSION"));
     assert!(text.contains(&program), "{text}");
     let text = text.replacen(&program, "\"program\":\"(its version)\"", 1);

@@ -55,18 +55,19 @@ fn view() -> ClusterView {
 
 /// An output that collects everything written to it.
 #[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
+struct CapturedOutput(Arc<Mutex<Vec<u8>>>);
 
-impl Paper {
+impl CapturedOutput {
     fn lines(&self) -> Vec<String> {
-        let text = String::from_utf8(self.0.lock().expect("nobody panicked").clone()).expect("it is text");
+        let text = String::from_utf8(self.0.lock().expect("the lock should not be poisoned").clone())
+            .expect("the output should be UTF-8");
         text.lines().map(str::to_owned).collect()
     }
 }
 
-impl AsyncWrite for Paper {
+impl AsyncWrite for CapturedOutput {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.0.lock().expect("nobody panicked").extend_from_slice(bytes);
+        self.0.lock().expect("the lock should not be poisoned").extend_from_slice(bytes);
         Poll::Ready(Ok(bytes.len()))
     }
 
@@ -80,9 +81,9 @@ impl AsyncWrite for Paper {
 }
 
 /// An output that fails with the given error, or blocks forever.
-struct Wall(Option<io::ErrorKind>);
+struct BrokenOutput(Option<io::ErrorKind>);
 
-impl AsyncWrite for Wall {
+impl AsyncWrite for BrokenOutput {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, _: &[u8]) -> Poll<io::Result<usize>> {
         self.0.map_or(Poll::Pending, |kind| Poll::Ready(Err(kind.into())))
     }
@@ -97,25 +98,25 @@ impl AsyncWrite for Wall {
 }
 
 /// Runs plain mode, and controls its input, output and session.
-struct Stage {
-    asked: mpsc::Receiver<Request>,
-    told: mpsc::Sender<Observation>,
+struct Harness {
+    request: mpsc::Receiver<Request>,
+    sender: mpsc::Sender<Observation>,
     input: Option<DuplexStream>,
-    paper: Paper,
+    captured: CapturedOutput,
     end: Option<oneshot::Sender<()>>,
-    went: JoinHandle<Exit>,
+    task: JoinHandle<Exit>,
     _view: watch::Sender<Arc<ClusterView>>,
 }
 
-impl Stage {
+impl Harness {
     fn new(form: Form) -> Self {
-        let paper = Paper::default();
-        Self::with_output(form, paper.clone(), paper)
+        let captured = CapturedOutput::default();
+        Self::with_output(form, captured.clone(), captured)
     }
 
-    fn with_output(form: Form, paper: Paper, output: impl AsyncWrite + Send + Unpin + 'static) -> Self {
-        let (operations, asked) = mpsc::channel(16);
-        let (told, observations) = mpsc::channel(16);
+    fn with_output(form: Form, captured: CapturedOutput, output: impl AsyncWrite + Send + Unpin + 'static) -> Self {
+        let (operations, request) = mpsc::channel(16);
+        let (sender, observations) = mpsc::channel(16);
         let (published, view) = watch::channel(Arc::new(view()));
         let capabilities = crate::support::views::ALL;
         let commands = default_commands();
@@ -129,36 +130,41 @@ impl Stage {
                 std::future::pending::<()>().await;
             }
         };
-        let went = tokio::spawn(run_plain(session, BufReader::new(read), output, form, ended));
-        Self { asked, told, input: Some(input), paper, end: Some(end), went, _view: published }
+        let task = tokio::spawn(run_plain(session, BufReader::new(read), output, form, ended));
+        Self { request, sender, input: Some(input), captured, end: Some(end), task, _view: published }
     }
 
     async fn write(&mut self, text: &str) {
-        self.input.as_mut().expect("the input is open").write_all(text.as_bytes()).await.expect("it is read");
+        self.input
+            .as_mut()
+            .expect("the input should be open")
+            .write_all(text.as_bytes())
+            .await
+            .expect("the input should be open");
     }
 
-    async fn asked(&mut self) -> Request {
-        self.asked.recv().await.expect("an operation")
+    async fn request(&mut self) -> Request {
+        self.request.recv().await.expect("a request should arrive")
     }
 
     async fn answer(&self, id: u64, answer: Answer) {
-        self.told.send(Observation::Answered { id, answer }).await.expect("it is heard");
+        self.sender.send(Observation::Answered { id, answer }).await.expect("the receiver should be open");
     }
 
-    async fn happens(&self, what: ClusterEventKind) {
-        let happened = Arc::new(ClusterEvent { number: 7, at_us: 61_002_000, what });
-        self.told.send(Observation::Event(happened)).await.expect("it is heard");
+    async fn send_event(&self, what: ClusterEventKind) {
+        let event = Arc::new(ClusterEvent { number: 7, at_us: 61_002_000, what });
+        self.sender.send(Observation::Event(event)).await.expect("the receiver should be open");
     }
 
     /// Closes the input and confirms the shutdown. Returns the exit code and all lines except the
     /// first.
     async fn end(mut self) -> (Exit, Vec<String>) {
         drop(self.input.take());
-        let quit = self.asked().await;
+        let quit = self.request().await;
         assert_eq!(quit.operation, Operation::Quit);
         self.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
-        let went = self.went.await.expect("it ended");
-        (went, self.paper.lines().split_off(1))
+        let task = self.task.await.expect("the task should not panic");
+        (task, self.captured.lines().split_off(1))
     }
 }
 
@@ -176,32 +182,32 @@ async fn settle() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_begins_by_saying_what_runs() {
-    let stage = Stage::new(Form::Sentences);
+async fn first_line_describes_cluster() {
+    let harness = Harness::new(Form::Sentences);
     settle().await;
     let expected =
         format!("raft-tui {}: cluster demo of 0 nodes, pace 1/5x, seed 42, data in memory", env!("CARGO_PKG_VERSION"));
-    assert_eq!(stage.paper.lines(), [expected]);
-    assert_eq!(stage.end().await, (Exit::Fine, vec![]));
+    assert_eq!(harness.captured.lines(), [expected]);
+    assert_eq!(harness.end().await, (Exit::Fine, vec![]));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_is_begun_when_the_one_before_is_answered_and_events_go_on() {
-    let mut stage = Stage::new(Form::Sentences);
-    stage.write("# who leads?\n\nwait leader\nsubmit SET a 1\n").await;
-    let wait = stage.asked().await;
+async fn commands_run_sequentially_while_events_print() {
+    let mut harness = Harness::new(Form::Sentences);
+    harness.write("# who leads?\n\nwait leader\nsubmit SET a 1\n").await;
+    let wait = harness.request().await;
     assert!(matches!(wait.operation, Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 }));
     settle().await;
-    assert!(stage.asked.try_recv().is_err(), "the second waits for the answer to the first");
-    stage.happens(leads()).await;
-    stage.answer(wait.id + 99, Answer::Done("somebody else's".into())).await;
+    assert!(harness.request.try_recv().is_err(), "the second waits for the answer to the first");
+    harness.send_event(leads()).await;
+    harness.answer(wait.id + 99, Answer::Done("somebody else's".into())).await;
     settle().await;
-    assert_eq!(stage.paper.lines().len(), 2, "events are told meanwhile");
-    stage.answer(wait.id, Answer::Done("n3 leads term 8".into())).await;
-    let submit = stage.asked().await;
+    assert_eq!(harness.captured.lines().len(), 2, "events should print while a command is pending");
+    harness.answer(wait.id, Answer::Done("n3 leads term 8".into())).await;
+    let submit = harness.request().await;
     assert!(matches!(submit.operation, Operation::Submit { via: None, .. }));
     let reply = Bytes::from_static(b"?");
-    stage
+    harness
         .answer(
             submit.id,
             Answer::Client {
@@ -211,7 +217,7 @@ async fn a_command_is_begun_when_the_one_before_is_answered_and_events_go_on() {
             },
         )
         .await;
-    let (exit, lines) = stage.end().await;
+    let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Fine);
     assert_eq!(lines[0], "01:01.002 n3 leads term 8: a majority voted for it (§5.2)");
     assert_eq!(lines[1], "= wait leader: n3 leads term 8");
@@ -221,14 +227,14 @@ async fn a_command_is_begun_when_the_one_before_is_answered_and_events_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_fails_is_marked_and_makes_the_exit_code() {
-    let mut stage = Stage::new(Form::Sentences);
-    stage.write("crsh n2\nread k\nstop\n").await;
-    let read = stage.asked().await;
-    stage.answer(read.id, Answer::TimedOut { why: "nobody \u{1b}[31mleads".into() }).await;
-    let stop = stage.asked().await;
-    stage.answer(stop.id, Answer::Done("the clock stands still".into())).await;
-    let (exit, lines) = stage.end().await;
+async fn failed_command_is_marked_and_sets_exit_code() {
+    let mut harness = Harness::new(Form::Sentences);
+    harness.write("crsh n2\nread k\nstop\n").await;
+    let read = harness.request().await;
+    harness.answer(read.id, Answer::TimedOut { why: "nobody \u{1b}[31mleads".into() }).await;
+    let stop = harness.request().await;
+    harness.answer(stop.id, Answer::Done("the clock stands still".into())).await;
+    let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Failed);
     assert_eq!(
         lines,
@@ -241,21 +247,21 @@ async fn what_fails_is_marked_and_makes_the_exit_code() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_line_that_is_no_text_or_has_no_end_is_refused_and_the_next_is_read() {
-    let mut stage = Stage::new(Form::Sentences);
-    let input = stage.input.as_mut().expect("open");
-    input.write_all(b"submit SET k \xff\x1b\n").await.expect("read");
+async fn invalid_or_overlong_line_is_rejected_and_input_continues() {
+    let mut harness = Harness::new(Form::Sentences);
+    let input = harness.input.as_mut().expect("the input should be open");
+    input.write_all(b"submit SET k \xff\x1b\n").await.expect("the input should be open");
     let long = "x".repeat(2_500_000) + "\r\n";
     let writing = async {
-        input.write_all(long.as_bytes()).await.expect("read");
-        input.write_all(b"help\r\nstop").await.expect("read");
+        input.write_all(long.as_bytes()).await.expect("the input should be open");
+        input.write_all(b"help\r\nstop").await.expect("the input should be open");
     };
     writing.await;
-    drop(stage.input.take());
-    let stop = stage.asked().await;
+    drop(harness.input.take());
+    let stop = harness.request().await;
     assert_eq!(stop.operation, Operation::Stop, "a last line without its end counts");
-    stage.answer(stop.id, Answer::Done("it stands".into())).await;
-    let (exit, lines) = stage.end().await;
+    harness.answer(stop.id, Answer::Done("it stands".into())).await;
+    let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Failed);
     assert_eq!(lines[0], "! submit SET k �\\x1b: the line is not UTF-8; write other bytes as \\xNN between quotes");
     assert_eq!(lines[1], "! ...: it is larger than 1 MiB, the limit for a line of commands");
@@ -265,111 +271,113 @@ async fn a_line_that_is_no_text_or_has_no_end_is_refused_and_the_next_is_read() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn quit_ends_it() {
-    let mut stage = Stage::new(Form::Sentences);
-    stage.write("quit\nstatus\n").await;
-    let quit = stage.asked().await;
+async fn quit_skips_remaining_commands() {
+    let mut harness = Harness::new(Form::Sentences);
+    harness.write("quit\nstatus\n").await;
+    let quit = harness.request().await;
     assert_eq!(quit.operation, Operation::Quit);
-    stage.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
-    let went = stage.went.await.expect("it ended");
-    assert_eq!(went, Exit::Fine);
-    assert_eq!(stage.paper.lines().split_off(1), ["= quit: all nodes stopped"]);
+    harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
+    let task = harness.task.await.expect("the task should not panic");
+    assert_eq!(task, Exit::Fine);
+    assert_eq!(harness.captured.lines().split_off(1), ["= quit: all nodes stopped"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_signal_ends_it_within_a_second_even_when_nothing_answers() {
-    let mut stage = Stage::new(Form::Sentences);
-    stage.write("wait leader\n").await;
-    let _ = stage.asked().await;
+async fn signal_exits_within_a_second_if_cluster_hangs() {
+    let mut harness = Harness::new(Form::Sentences);
+    harness.write("wait leader\n").await;
+    let _ = harness.request().await;
     let begun = tokio::time::Instant::now();
-    stage.end.take().expect("once").send(()).expect("it listens");
-    let went = stage.went.await.expect("it ended");
+    harness.end.take().expect("the signal should be sent only once").send(()).expect("the receiver should be open");
+    let task = harness.task.await.expect("the task should not panic");
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
-    assert_eq!(went, Exit::Failed, "a command was not answered");
-    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: interrupted before the response arrived"]);
+    assert_eq!(task, Exit::Failed, "a command was not answered");
+    assert_eq!(harness.captured.lines().split_off(1), ["! wait leader: interrupted before the response arrived"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_signal_between_commands_is_a_fine_end() {
-    let mut stage = Stage::new(Form::Sentences);
+async fn signal_between_commands_exits_successfully() {
+    let mut harness = Harness::new(Form::Sentences);
     settle().await;
-    stage.end.take().expect("once").send(()).expect("it listens");
-    let quit = stage.asked().await;
-    stage.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
-    assert_eq!(stage.went.await.expect("it ended"), Exit::Fine);
+    harness.end.take().expect("the signal should be sent only once").send(()).expect("the receiver should be open");
+    let quit = harness.request().await;
+    harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
+    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Fine);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_output_that_fails_before_the_input_ends_is_an_error() {
+async fn write_error_sets_io_exit_code() {
     for (kind, exit) in [(io::ErrorKind::BrokenPipe, Exit::Io), (io::ErrorKind::StorageFull, Exit::Io)] {
-        let mut stage = Stage::with_output(Form::Sentences, Paper::default(), Wall(Some(kind)));
-        let quit = stage.asked().await;
+        let mut harness = Harness::with_output(Form::Sentences, CapturedOutput::default(), BrokenOutput(Some(kind)));
+        let quit = harness.request().await;
         assert_eq!(quit.operation, Operation::Quit);
-        stage.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
-        assert_eq!(stage.went.await.expect("it ended"), exit, "{kind:?}");
+        harness.answer(quit.id, Answer::Done("all nodes stopped".into())).await;
+        assert_eq!(harness.task.await.expect("the task should not panic"), exit, "{kind:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_output_that_nobody_reads_does_not_stop_the_cluster() {
-    let mut stage = Stage::with_output(Form::Sentences, Paper::default(), Wall(None));
-    stage.write("wait leader\nstatus\n").await;
-    let wait = stage.asked().await;
+async fn blocked_output_does_not_block_cluster() {
+    let mut harness = Harness::with_output(Form::Sentences, CapturedOutput::default(), BrokenOutput(None));
+    harness.write("wait leader\nstatus\n").await;
+    let wait = harness.request().await;
     for _ in 0..20_000 {
-        stage.happens(leads()).await;
+        harness.send_event(leads()).await;
     }
-    stage.answer(wait.id, Answer::Done("n3 leads term 8".into())).await;
+    harness.answer(wait.id, Answer::Done("n3 leads term 8".into())).await;
     settle().await;
-    assert!(stage.asked.try_recv().is_err(), "no command is begun without room for its answer");
-    stage.end.take().expect("once").send(()).expect("it listens");
+    assert!(harness.request.try_recv().is_err(), "no command is begun without room for its answer");
+    harness.end.take().expect("the signal should be sent only once").send(()).expect("the receiver should be open");
     let begun = tokio::time::Instant::now();
-    stage.went.await.expect("it ended");
+    harness.task.await.expect("the task should not panic");
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_rule_of_raft_makes_the_exit_code() {
-    let stage = Stage::new(Form::Sentences);
+async fn safety_violation_sets_exit_code() {
+    let harness = Harness::new(Form::Sentences);
     let kind = EventKind::Violated { evidence: "two leaders in term 8".into() };
-    stage.happens(ClusterEventKind::Node { node: N3, event: Event { term: Term(8), cause: Cause::Tick, kind } }).await;
+    harness
+        .send_event(ClusterEventKind::Node { node: N3, event: Event { term: Term(8), cause: Cause::Tick, kind } })
+        .await;
     settle().await;
-    let (exit, lines) = stage.end().await;
+    let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Broken);
     assert_eq!(lines, ["01:01.002 n3 stops: safety violation: two leaders in term 8"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_is_gone_is_told() {
-    let mut stage = Stage::new(Form::Sentences);
-    stage.write("wait leader\n").await;
-    let _ = stage.asked().await;
-    drop(stage.told);
-    assert_eq!(stage.went.await.expect("it ended"), Exit::Failed);
-    assert_eq!(stage.paper.lines().split_off(1), ["! wait leader: the cluster has stopped"]);
+async fn stopped_cluster_fails_pending_command() {
+    let mut harness = Harness::new(Form::Sentences);
+    harness.write("wait leader\n").await;
+    let _ = harness.request().await;
+    drop(harness.sender);
+    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Failed);
+    assert_eq!(harness.captured.lines().split_off(1), ["! wait leader: the cluster has stopped"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn as_json_each_line_is_an_object() {
-    let mut stage = Stage::new(Form::Json);
-    stage.write("status\nread k\ncrsh \u{9b}1\n").await;
-    let status = stage.asked().await;
-    stage.answer(status.id, Answer::Status(Arc::new(view()))).await;
-    stage.happens(leads()).await;
-    let read = stage.asked().await;
+async fn json_mode_prints_one_object_per_line() {
+    let mut harness = Harness::new(Form::Json);
+    harness.write("status\nread k\ncrsh \u{9b}1\n").await;
+    let status = harness.request().await;
+    harness.answer(status.id, Answer::Status(Arc::new(view()))).await;
+    harness.send_event(leads()).await;
+    let read = harness.request().await;
     let reply = Bytes::from_static(b"?");
-    stage
+    harness
         .answer(
             read.id,
             Answer::Client { outcome: ClientOutcome::Value { index: Index(4), reply }, node: Some(N3), took_us: 900 },
         )
         .await;
     settle().await;
-    let first: serde_json::Value = serde_json::from_str(&stage.paper.lines()[0]).expect("an object");
+    let first: serde_json::Value = serde_json::from_str(&harness.captured.lines()[0]).expect("the line should be JSON");
     assert_eq!((&first["e"], &first["seed"]), (&"start".into(), &42.into()));
-    let (exit, lines) = stage.end().await;
+    let (exit, lines) = harness.end().await;
     assert_eq!(exit, Exit::Failed);
     let objects: Vec<serde_json::Value> =
-        lines.iter().map(|line| serde_json::from_str(line).expect("an object")).collect();
+        lines.iter().map(|line| serde_json::from_str(line).expect("the line should be JSON")).collect();
     assert!(objects.iter().all(|object| object["version"] == VERSION), "{lines:#?}");
     let status = &objects[0];
     assert_eq!((&status["e"], &status["kind"], &status["ok"]), (&"answer".into(), &"status".into(), &true.into()));

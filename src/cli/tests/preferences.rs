@@ -15,8 +15,8 @@ fn parse(text: &str) -> Result<Preferences, String> {
 }
 
 #[test]
-fn mistakes_are_named_with_their_line_and_what_to_write() {
-    for (text, said) in [
+fn invalid_settings_report_line_and_fix() {
+    for (text, expected) in [
         ("\nthem = \"nord\"", "config.toml:2: unknown setting `them`: did you mean `theme`?"),
         ("nodes = 99", "config.toml:1: `99` is not valid for nodes: write nodes = 3"),
         ("ascii = 3", "config.toml:1: `ascii` has the wrong type: write ascii = true"),
@@ -27,21 +27,22 @@ fn mistakes_are_named_with_their_line_and_what_to_write() {
         ("theme = ", "config.toml:1: "),
     ] {
         let error = parse(text).expect_err(text);
-        assert!(error.starts_with(said), "{text}: {error}");
+        assert!(error.starts_with(expected), "{text}: {error}");
     }
-    parse("theme = \"nord\"\npace = \"1/10\"\nnodes = 3\nno-motion = false\ncolor = \"256\"").expect("all is right");
+    parse("theme = \"nord\"\npace = \"1/10\"\nnodes = 3\nno-motion = false\ncolor = \"256\"")
+        .expect("the settings should parse");
 }
 
 #[test]
-fn other_keys_do_what_is_asked_and_are_shown() {
-    let preferences = parse("[keys]\ncrash = [\"x\", \"g x\"]\nsubmit = \"c\"").expect("all is right");
-    let look = |key: &str| {
-        let key: Key = key.parse().expect("a key");
+fn custom_key_bindings_work_and_are_displayed() {
+    let preferences = parse("[keys]\ncrash = [\"x\", \"g x\"]\nsubmit = \"c\"").expect("the settings should parse");
+    let look_up = |key: &str| {
+        let key: Key = key.parse().expect("the key should parse");
         preferences.keymap.look_up(Context::Browse, key)
     };
-    assert_eq!(look("x"), KeyMatch::Action(Action::Browse(BrowseAction::Crash)));
-    assert_eq!(look("c"), KeyMatch::Action(Action::Browse(BrowseAction::Submit)), "the new one takes it");
-    assert_eq!(look("s"), KeyMatch::Nothing);
+    assert_eq!(look_up("x"), KeyMatch::Action(Action::Browse(BrowseAction::Crash)));
+    assert_eq!(look_up("c"), KeyMatch::Action(Action::Browse(BrowseAction::Submit)), "the new one takes it");
+    assert_eq!(look_up("s"), KeyMatch::Nothing);
     let mut screen = Screen::new(120, 40, views::healthy(5));
     screen.state.keymap = preferences.keymap;
     assert!(screen.shows(&["x, g x crash", "c submit"]), "{}", screen.picture());

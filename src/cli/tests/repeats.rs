@@ -1,11 +1,11 @@
 //! Tests for collapsing repeated events.
 
 use crate::cli::lines::Form;
-use crate::cli::repeats::Repeats;
+use crate::cli::repeats::EventCollapser;
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 
-fn happened(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
+fn node_event(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(7), cause: Cause::Tick, kind };
     ClusterEvent { number: at_ms, at_us: at_ms * 1_000, what: ClusterEventKind::Node { node: NodeId(node), event } }
 }
@@ -15,27 +15,27 @@ fn attempts(node: u64, from_ms: u64, count: u64) -> impl Iterator<Item = Cluster
     (0..count).flat_map(move |number| {
         let at_ms = from_ms + number * 200;
         [
-            happened(node, at_ms, EventKind::ElectionTimeout { waited_ticks: 20 + number % 3 }),
-            happened(node, at_ms, EventKind::BecamePreCandidate { campaign_term: Term(8) }),
+            node_event(node, at_ms, EventKind::ElectionTimeout { waited_ticks: 20 + number % 3 }),
+            node_event(node, at_ms, EventKind::BecamePreCandidate { campaign_term: Term(8) }),
         ]
     })
 }
 
-fn lines(repeats: &mut Repeats, all: impl Iterator<Item = ClusterEvent>) -> Vec<String> {
+fn lines(repeats: &mut EventCollapser, all: impl Iterator<Item = ClusterEvent>) -> Vec<String> {
     all.flat_map(|one| repeats.lines(&one, None)).collect()
 }
 
 #[test]
-fn what_is_done_in_vain_is_told_first_then_ever_less_often_and_its_count_in_the_end() {
-    let mut repeats = Repeats::new(Form::Sentences);
-    let told = lines(&mut repeats, attempts(3, 3_000, 25));
-    let asks: Vec<_> = told.iter().filter(|line| line.contains("could win term 8")).collect();
-    let ends: Vec<_> = asks.iter().map(|line| line.split(" (").nth(2).unwrap_or("told whole")).collect();
-    assert_eq!(ends, ["told whole", "no. 4 since 00:03.000)", "no. 16 since 00:03.000)"], "{told:#?}");
-    assert!(told[0].starts_with("00:03.000 n3 received no heartbeat for 200ms"), "{told:#?}");
-    assert_eq!(told.len(), 6);
+fn repeats_print_at_powers_of_four_and_with_final_count() {
+    let mut repeats = EventCollapser::new(Form::Sentences);
+    let printed = lines(&mut repeats, attempts(3, 3_000, 25));
+    let pre_votes: Vec<_> = printed.iter().filter(|line| line.contains("could win term 8")).collect();
+    let ends: Vec<_> = pre_votes.iter().map(|line| line.split(" (").nth(2).unwrap_or("no count")).collect();
+    assert_eq!(ends, ["no count", "no. 4 since 00:03.000)", "no. 16 since 00:03.000)"], "{printed:#?}");
+    assert!(printed[0].starts_with("00:03.000 n3 received no heartbeat for 200ms"), "{printed:#?}");
+    assert_eq!(printed.len(), 6);
 
-    let then = lines(&mut repeats, [happened(3, 8_000, EventKind::BecameCandidate)].into_iter());
+    let then = lines(&mut repeats, [node_event(3, 8_000, EventKind::BecameCandidate)].into_iter());
     assert_eq!(then.len(), 3, "both counts, then the news: {then:#?}");
     assert!(
         then[..2].iter().all(|line| line.starts_with("00:07.800 n3") && line.ends_with("(no. 25 since 00:03.000)"))
@@ -45,14 +45,14 @@ fn what_is_done_in_vain_is_told_first_then_ever_less_often_and_its_count_in_the_
 }
 
 #[test]
-fn nothing_else_is_folded_with_it() {
-    let mut repeats = Repeats::new(Form::Sentences);
+fn unrelated_events_are_not_collapsed() {
+    let mut repeats = EventCollapser::new(Form::Sentences);
     // Another node, a long gap or an unrelated event each start a new series.
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 3)).len(), 2);
     assert_eq!(lines(&mut repeats, attempts(2, 3_000, 1)).len(), 2);
     let later = lines(&mut repeats, attempts(3, 9_000, 1));
     assert_eq!(later.len(), 4, "how many there were, then the new: {later:#?}");
-    let led = happened(1, 9_100, EventKind::BecameLeader);
+    let led = node_event(1, 9_100, EventKind::BecameLeader);
     assert_eq!(lines(&mut repeats, [led.clone(), led].into_iter()).len(), 2);
     lines(&mut repeats, attempts(3, 9_200, 2));
     let rest = repeats.rest();
@@ -60,8 +60,8 @@ fn nothing_else_is_folded_with_it() {
 }
 
 #[test]
-fn programs_get_all() {
-    let mut repeats = Repeats::new(Form::Json);
+fn json_output_keeps_every_event() {
+    let mut repeats = EventCollapser::new(Form::Json);
     assert_eq!(lines(&mut repeats, attempts(3, 3_000, 50)).len(), 100);
     assert!(repeats.rest().is_empty());
 }

@@ -85,22 +85,22 @@ fn golden(name: &str) -> PathBuf {
 fn compare(name: &str, found: &str) {
     let path = golden(name);
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(&path, found).expect("it can be written");
+        std::fs::write(&path, found).expect("the file should be writable");
     }
-    let wanted = std::fs::read_to_string(&path).expect("it is there");
-    assert_eq!(found, wanted, "{name}; if it should be so, run with BLESS=1 and look at the difference");
+    let expected = std::fs::read_to_string(&path).expect("the file should exist");
+    assert_eq!(found, expected, "{name}; if the change is intended, run with BLESS=1");
 }
 
 #[test]
-fn the_json_of_a_status_is_what_stands_in_the_golden_files() {
+fn status_json_matches_golden_files() {
     for (name, view) in [("healthy.json", healthy(3)), ("troubled.json", troubled())] {
-        let text = serde_json::to_string_pretty(&StatusDocument::of(&view)).expect("it is written") + "\n";
+        let text = serde_json::to_string_pretty(&StatusDocument::of(&view)).expect("writing should succeed") + "\n";
         compare(name, &text);
     }
 }
 
 #[test]
-fn the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached() {
+fn status_table_fits_80_columns_and_matches_golden_files() {
     mutants::activate_from_env();
     for (name, view) in [("healthy.txt", healthy(5)), ("troubled.txt", troubled())] {
         let lines = table(&view);
@@ -113,24 +113,24 @@ fn the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached() {
 }
 
 /// Extracts the text about fault injection from the status table.
-fn told_of_faults(view: &ClusterView) -> Option<String> {
+fn fault_summary(view: &ClusterView) -> Option<String> {
     let text = table(view).join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
     let (_, from) = text.split_once("fault injection is allowed: ")?;
-    Some(from.split_once(" active").expect("it ends so").0.to_owned())
+    Some(from.split_once(" active").expect("the summary should end with `active`").0.to_owned())
 }
 
 #[test]
-fn the_table_names_the_member_that_holds_newer_entries_back() {
-    let told = |version| {
+fn status_table_names_member_that_blocks_log_upgrade() {
+    let reports = |version| {
         let mut view = healthy(3);
         change(&mut view.nodes[2], |own| own.status.log_version = LogVersion { version, waits_for: Some(NodeId(1)) });
         table(&view).join("\n").contains("n1 is not connected, or runs an older version")
     };
-    assert!(told(1) && !told(SESSIONS_SINCE));
+    assert!(reports(1) && !reports(SESSIONS_SINCE));
 }
 
 #[test]
-fn the_table_says_where_faults_can_be_injected_and_how_many_are_in_force() {
+fn status_table_lists_nodes_with_fault_injection() {
     let with = |on: [Option<bool>; 3], allowed: bool| {
         let mut view = healthy(3);
         view.session.hosting = Hosting::Attached;
@@ -142,27 +142,31 @@ fn the_table_says_where_faults_can_be_injected_and_how_many_are_in_force() {
         view
     };
     let [yes, no, unknown] = [Some(true), Some(false), None];
-    let told = |on, allowed| told_of_faults(&with(on, allowed));
-    assert_eq!(told([no, no, no], false), None);
-    assert_eq!(told_of_faults(&healthy(3)), None, "in one process nobody asks");
-    assert_eq!(told([yes, yes, yes], true), Some("enabled on n1 n2 n3; no faults".into()));
-    assert_eq!(told([no, yes, unknown], true), Some("enabled on n2, disabled on n1, unknown on n3; no faults".into()));
-    assert_eq!(told([no, no, no], true), Some("disabled on n1 n2 n3; no faults".into()));
-    let document = serde_json::to_value(StatusDocument::of(&with([no, yes, unknown], true))).expect("it is written");
+    let reports = |on, allowed| fault_summary(&with(on, allowed));
+    assert_eq!(reports([no, no, no], false), None);
+    assert_eq!(fault_summary(&healthy(3)), None, "in-process clusters always allow faults");
+    assert_eq!(reports([yes, yes, yes], true), Some("enabled on n1 n2 n3; no faults".into()));
+    assert_eq!(
+        reports([no, yes, unknown], true),
+        Some("enabled on n2, disabled on n1, unknown on n3; no faults".into())
+    );
+    assert_eq!(reports([no, no, no], true), Some("disabled on n1 n2 n3; no faults".into()));
+    let document =
+        serde_json::to_value(StatusDocument::of(&with([no, yes, unknown], true))).expect("writing should succeed");
     assert_eq!((&document["cluster"]["chaos"], &document["cluster"]["chaos_allowed"]), (&true.into(), &true.into()));
     let of_nodes: Vec<_> = (0..3).map(|node| document["nodes"][node]["chaos"].as_bool()).collect();
     assert_eq!(of_nodes, [no, yes, unknown]);
 }
 
-fn judged(view: &ClusterView, change: impl FnOnce(&mut CheckArguments)) -> CheckVerdict {
+fn run_check(view: &ClusterView, change: impl FnOnce(&mut CheckArguments)) -> CheckVerdict {
     let mut arguments = CheckArguments { expect: 5, ..CheckArguments::default() };
     change(&mut arguments);
     judge(view, &arguments)
 }
 
 #[test]
-fn check_says_ok_of_a_whole_cluster() {
-    let verdict = judged(&healthy(5), |arguments| arguments.lag_critical = Some(100));
+fn check_reports_ok_for_healthy_cluster() {
+    let verdict = run_check(&healthy(5), |arguments| arguments.lag_critical = Some(100));
     assert_eq!(verdict.exit, Exit::Fine);
     assert_eq!(
         verdict.line,
@@ -171,36 +175,44 @@ fn check_says_ok_of_a_whole_cluster() {
 }
 
 #[test]
-fn check_warns_of_each_thing_that_is_missing_or_behind() {
-    let told = |view: &ClusterView, change: fn(&mut CheckArguments), says: &str| {
-        let verdict = judged(view, change);
+fn check_warns_about_missing_or_lagging_nodes() {
+    let reports = |view: &ClusterView, change: fn(&mut CheckArguments), expected: &str| {
+        let verdict = run_check(view, change);
         assert_eq!(verdict.exit, Exit::Failed, "{}", verdict.line);
-        assert!(verdict.line.starts_with("WARNING - ") && verdict.line.contains(says), "{says}: {}", verdict.line);
+        assert!(
+            verdict.line.starts_with("WARNING - ") && verdict.line.contains(expected),
+            "{expected}: {}",
+            verdict.line
+        );
     };
-    told(&healthy(5), |arguments| arguments.expect = 7, "5 members, 7 expected");
+    reports(&healthy(5), |arguments| arguments.expect = 7, "5 members, 7 expected");
     let mut view = healthy(5);
     view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
-    told(&view, |_| {}, "n1 is crashed, n3 leads term 7, 4/5 nodes");
+    reports(&view, |_| {}, "n1 is crashed, n3 leads term 7, 4/5 nodes");
     let mut view = healthy(5);
     change(&mut view.nodes[0], |own| own.status.quarantined = true);
-    told(&view, |_| {}, "n1 is in quarantine");
+    reports(&view, |_| {}, "n1 is in quarantine");
     let mut view = healthy(5);
     view.alarms = vec![Alarm::new(view.nodes[0].id, "wrong | store".into())];
-    told(&view, |_| {}, "alarm on n1: wrong / store");
+    reports(&view, |_| {}, "alarm on n1: wrong / store");
     let mut view = healthy(5);
     view.nodes[0] = leader(1, 5);
     change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
-    told(&view, |_| {}, "n1 is a stale leader of term 6");
-    told(&troubled(), |arguments| arguments.lag_warning = Some(40), "n4 lags 41 entries");
-    told(&troubled(), |arguments| arguments.seen_warning = Some(Duration::from_secs(2)), "n4 was last seen 2.5s ago");
+    reports(&view, |_| {}, "n1 is a stale leader of term 6");
+    reports(&troubled(), |arguments| arguments.lag_warning = Some(40), "n4 lags 41 entries");
+    reports(
+        &troubled(),
+        |arguments| arguments.seen_warning = Some(Duration::from_secs(2)),
+        "n4 was last seen 2.5s ago",
+    );
     let bounds = |arguments: &mut CheckArguments| {
         arguments.lag_warning = Some(41);
         arguments.seen_warning = Some(Duration::from_millis(2_500));
     };
-    let verdict = judged(&troubled(), bounds);
+    let verdict = run_check(&troubled(), bounds);
     assert!(
         !verdict.line.contains("n4 lags") && !verdict.line.contains("n4 was"),
-        "a bound that is kept is no flaw: {}",
+        "a value at the threshold should pass: {}",
         verdict.line
     );
 }
@@ -208,18 +220,18 @@ fn check_warns_of_each_thing_that_is_missing_or_behind() {
 #[test]
 fn a_critical_threshold_outranks_a_warning() {
     let verdict =
-        judged(&troubled(), |arguments| (arguments.lag_warning, arguments.lag_critical) = (Some(9), Some(40)));
+        run_check(&troubled(), |arguments| (arguments.lag_warning, arguments.lag_critical) = (Some(9), Some(40)));
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(verdict.line.contains("lag=41;9;40"), "{}", verdict.line);
 }
 
 #[test]
-fn check_is_critical_without_a_majority_a_leader_or_writes_and_unknown_when_nobody_was_reached() {
+fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     let mut view = healthy(5);
     for node in view.nodes.iter_mut().skip(2) {
         node.run_state = RunState::Crashed { at_us: 1 };
     }
-    let verdict = judged(&view, |_| {});
+    let verdict = run_check(&view, |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(
         verdict.line.starts_with(
@@ -228,7 +240,7 @@ fn check_is_critical_without_a_majority_a_leader_or_writes_and_unknown_when_nobo
         "{}",
         verdict.line
     );
-    let verdict = judged(&deaf(), |_| {});
+    let verdict = run_check(&deaf(), |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
     assert!(
         verdict
@@ -241,59 +253,60 @@ fn check_is_critical_without_a_majority_a_leader_or_writes_and_unknown_when_nobo
     for node in &mut view.nodes {
         node.run_state = RunState::Unreachable { since_us: 0, why: "refused".into() };
     }
-    let verdict = judged(&view, |_| {});
+    let verdict = run_check(&view, |_| {});
     assert_eq!(verdict.exit, Exit::UNKNOWN);
     assert!(verdict.line.starts_with("UNKNOWN - "), "{}", verdict.line);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn status_of_a_cluster_in_this_process_tells_of_each_node() {
+async fn status_reports_every_in_process_node() {
     let (session, guard) = started(3, &["wait leader", "submit SET a 1", "crash n2"]).await;
     let output = OutputArguments { output: Output::Jsonl };
     let arguments = StatusArguments { output, endpoints: Endpoints::default() };
     let mut out = Vec::new();
-    let exit = status::run(session, &arguments, &mut out).await.expect("it is written");
+    let exit = status::run(session, &arguments, &mut out).await.expect("the command should run");
     assert_eq!(exit, Exit::Fine);
-    let status: serde_json::Value = serde_json::from_slice(&out).expect("it is JSON");
+    let status: serde_json::Value = serde_json::from_slice(&out).expect("the JSON should be valid");
     assert_eq!(status["version"], VERSION, "{status}");
-    assert_eq!(status["nodes"].as_array().expect("a list").len(), 3, "{status}");
+    assert_eq!(status["nodes"].as_array().expect("`nodes` should be an array").len(), 3, "{status}");
     assert_eq!(status["nodes"][1]["run_state"], "crashed", "{status}");
     let sent = |node: &serde_json::Value| node["messages"]["by_type"]["RequestVote"]["sent"].as_u64().unwrap_or(0);
-    let nodes = status["nodes"].as_array().expect("a list");
+    let nodes = status["nodes"].as_array().expect("`nodes` should be an array");
     assert!(nodes.iter().any(|node| sent(node) > 0 && node["elections"].as_u64() > Some(0)), "{status}");
     guard.ended().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watch_tells_a_change_of_leader_and_ends_when_it_is_asked_to() {
+async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let (session, guard) = started(3, &["wait leader"]).await;
     let operations = session.operations.clone();
     let mut view = session.view.clone();
     let (call, end) = End::new();
-    let old = view.borrow().leader().map(|leader| leader.id).expect("it leads");
+    let old = view.borrow().leader().map(|leader| leader.id).expect("there should be a leader");
     let mut out = Shared::default();
     let written = out.clone();
     let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
     let driven = async {
-        let told = |what: &str| written.text().contains(what);
-        let within = Duration::from_secs(30);
+        let reports = |what: &str| written.text().contains(what);
+        let timeout = Duration::from_secs(30);
         let waited = async {
-            while !told("\"e\":\"status\"") {
+            while !reports("\"e\":\"status\"") {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             let crash = Request::new(1, Operation::Crash(Target::Leader));
-            operations.send(crash).await.expect("it listens");
+            operations.send(crash).await.expect("the receiver should be open");
             let next = |view: &ClusterView| {
                 let leader = view.leader().filter(|leader| leader.id != old)?;
                 Some(format!("{} leads term {}: a majority voted for it", leader.id, leader.term?))
             };
             // Read the new term from the view, because a split vote may have skipped a term.
-            let won = next(&view.wait_for(|view| next(view).is_some()).await.expect("it lives")).expect("it leads");
-            while !told(&won) {
+            let won = next(&view.wait_for(|view| next(view).is_some()).await.expect("the session should stay open"))
+                .expect("there should be a leader");
+            while !reports(&won) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(within, waited).await.unwrap_or_else(|_| panic!("{}", written.text()));
+        tokio::time::timeout(timeout, waited).await.unwrap_or_else(|_| panic!("{}", written.text()));
         // Wait for `watch` to print a second status line.
         while written.lines().iter().filter(|line| line.starts_with("{\"e\":\"status\"")).count() < 2 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -301,37 +314,40 @@ async fn watch_tells_a_change_of_leader_and_ends_when_it_is_asked_to() {
         call.send_replace(true);
     };
     let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), driven);
-    assert_eq!(exit.expect("it is written"), Exit::Fine);
+    assert_eq!(exit.expect("writing should succeed"), Exit::Fine);
     for line in written.lines() {
         let value: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line}: {error}"));
-        assert!(["status", "event", "missed"].contains(&value["e"].as_str().expect("what it is")), "{line}");
+        assert!(
+            ["status", "event", "missed"].contains(&value["e"].as_str().expect("the line should have an `e` field")),
+            "{line}"
+        );
     }
     drop(operations);
     guard.ended().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn watch_ends_when_its_time_is_over() {
+async fn watch_stops_after_given_duration() {
     let (session, guard) = started(1, &["wait leader", "wait converged"]).await;
     let arguments = WatchArguments { span: Some(Duration::from_millis(50)), ..WatchArguments::default() };
     let mut out = Vec::new();
-    let exit = watch::run(session, &arguments, &mut out, &End::never()).await.expect("it is written");
+    let exit = watch::run(session, &arguments, &mut out, &End::never()).await.expect("the command should run");
     assert_eq!(exit, Exit::Fine);
-    let text = String::from_utf8(out).expect("it is text");
+    let text = String::from_utf8(out).expect("the output should be UTF-8");
     // The write status varies, because the first entry may not be synced yet.
     assert!(text.starts_with("= n1 leads term 1, 1 of 1 nodes up, writes "), "{text}");
     guard.ended().await;
 }
 
 #[test]
-fn check_warns_of_a_node_that_follows_nobody_and_of_a_lag_that_nobody_knows() {
+fn check_warns_about_leaderless_node_and_unknown_lag() {
     let mut view = healthy(5);
     view.nodes[0].leader = None;
-    let verdict = judged(&view, |_| {});
+    let verdict = run_check(&view, |_| {});
     assert!(verdict.exit == Exit::Failed && verdict.line.contains("n1 follows no leader"), "{}", verdict.line);
     let mut view = healthy(5);
     change(&mut view.nodes[2], |own| own.status.peers[0].silent_ticks = 500);
-    let verdict = judged(&view, |_| {});
+    let verdict = run_check(&view, |_| {});
     assert!(
         verdict.exit == Exit::Failed && verdict.line.contains("n3 has had no response from n1 for 5"),
         "{}",
@@ -339,9 +355,9 @@ fn check_warns_of_a_node_that_follows_nobody_and_of_a_lag_that_nobody_knows() {
     );
     let mut view = healthy(5);
     view.nodes[0].applied = None;
-    let verdict = judged(&view, |arguments| arguments.lag_critical = Some(1_000));
+    let verdict = run_check(&view, |arguments| arguments.lag_critical = Some(1_000));
     assert!(verdict.exit == Exit::Failed && verdict.line.contains("the lag of n1 is unknown"), "{}", verdict.line);
     assert!(verdict.line.contains("lag=U;;1000"), "{}", verdict.line);
-    let codes = judged(&view, |arguments| (arguments.sysexits, arguments.lag_critical) = (true, Some(1_000)));
+    let codes = run_check(&view, |arguments| (arguments.sysexits, arguments.lag_critical) = (true, Some(1_000)));
     assert_eq!(codes.exit, Exit::Degraded, "the codes of the other subcommands");
 }

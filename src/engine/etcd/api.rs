@@ -87,10 +87,10 @@ impl Api {
         channel: &mut Channel,
         method: &str,
         request: &impl Message,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Reply, RequestError> {
         let reply =
-            self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), within).await?;
+            self.member.unary(channel, &format!("/etcdserverpb.{method}"), &request.encode_to_vec(), timeout).await?;
         let message = reply.message()?.map_err(|status| match self.member.refusal(&status) {
             // The advice about logging in does not apply when access to a key is denied.
             error if error.failure == ConnectFailure::Denied && !method.starts_with("KV/") => RequestError::from(error),
@@ -105,10 +105,10 @@ impl Api {
         &self,
         method: &str,
         request: &impl Message,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Reply, RequestError> {
         let mut channel = self.channel(method).await?;
-        let reply = self.call_on(&mut channel, method, request, within).await;
+        let reply = self.call_on(&mut channel, method, request, timeout).await;
         let mut idle = lock(&self.idle);
         idle.truncate(IDLE_MAX - 1);
         idle.push(channel);
@@ -120,12 +120,12 @@ impl Api {
     pub(super) async fn stream(
         &self,
         method: &str,
-        within: Duration,
+        timeout: Duration,
         each: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<(), RequestError> {
         let mut channel = self.channel(method).await?;
         let token = self.member.token(&mut channel, None).await?;
         let metadata: Vec<_> = token.iter().map(|token| ("token", token.as_str())).collect();
-        Ok(channel.stream(&format!("/etcdserverpb.{method}"), &metadata, within, each).await??)
+        Ok(channel.stream(&format!("/etcdserverpb.{method}"), &metadata, timeout, each).await??)
     }
 }

@@ -64,7 +64,7 @@ impl Database<'_> {
             let flags = self.number(page + 8, 2)?;
             let count = self.number(page + 10, 2)?;
             budget = budget.checked_sub(count).filter(|_| matches!(flags, BRANCH | LEAF)).ok_or_else(damaged)?;
-            let elements = (1..=count).map(|place| page + place * HEADER);
+            let elements = (1..=count).map(|position| page + position * HEADER);
             if flags == BRANCH {
                 pages.extend(elements.rev().map(|element| self.page(element + 8)).collect::<io::Result<Vec<_>>>()?);
                 continue;

@@ -22,27 +22,27 @@ use crate::model::{Access, Cause, ConnectFailure, PeerContact};
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 
-const POSITION_EVERY: Duration = Duration::from_millis(500);
-const HEALTH_EVERY: Duration = Duration::from_secs(1);
-const MEMBERS_EVERY: Duration = Duration::from_secs(5);
+const POSITION_INTERVAL: Duration = Duration::from_millis(500);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Metrics are polled rarely, because they cost the server ten times as much as other calls.
-const METRICS_EVERY: Duration = Duration::from_secs(5);
+const METRICS_INTERVAL: Duration = Duration::from_secs(5);
 /// The metrics interval if `/health` cannot be used. Only the metrics then reveal a one-way link
 /// failure.
-const METRICS_WITHOUT_PROBE_EVERY: Duration = Duration::from_secs(2);
+const METRICS_WITHOUT_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sessions that inject faults poll at these shorter intervals.
-const FAST_POSITION_EVERY: Duration = Duration::from_millis(125);
-const FAST_METRICS_EVERY: Duration = Duration::from_millis(500);
+const FAST_POSITION_INTERVAL: Duration = Duration::from_millis(125);
+const FAST_METRICS_INTERVAL: Duration = Duration::from_millis(500);
 
-const CALL_WITHIN: Duration = Duration::from_secs(2);
-const METRICS_WITHIN: Duration = Duration::from_secs(4);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(4);
 /// This timeout exceeds the seven seconds after which etcd's own health check gives up.
-const HEALTH_WITHIN: Duration = Duration::from_secs(10);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before a rejected password is retried. Password checks are expensive for the server.
-const LOGIN_AGAIN_AFTER: Duration = Duration::from_mins(1);
+const LOGIN_RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// How long a poll waits with the shared token before it also tries a login at the member itself.
 const SEPARATE_LOGIN_AFTER: Duration = Duration::from_millis(700);
@@ -56,7 +56,7 @@ pub(super) const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
 pub(super) const UNAUTHENTICATED: u32 = 16;
 
-const IF_SILENT: &str =
+const TIMEOUT_HINT: &str =
     ": it is frozen, overloaded, or waiting for a majority after a restart (--metrics-port shows which)";
 
 /// The state shared by the connections to all members.
@@ -112,7 +112,7 @@ struct Call {
     symptoms: Symptoms,
     is_first: bool,
     /// Whether `/health` is known not to write to the member's log.
-    is_harmless: bool,
+    is_health_read_only: bool,
     /// The applied index in the previous `Status` reply.
     applied: Option<u64>,
 }
@@ -135,14 +135,14 @@ impl Cluster {
         Channel::new(&self.options, address, Protocol::Grpc, "")
     }
 
-    async fn authenticate(&self, own: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
+    async fn authenticate(&self, channel: &mut Channel, request: &[u8]) -> Result<Reply, SourceError> {
         // With `hasleader`, a member without a leader refuses at once instead of waiting.
         let metadata = [("hasleader", "true")];
         let method = "/etcdserverpb.Auth/Authenticate";
-        let mut reply = own.unary(method, request, &metadata, CALL_WITHIN).await?;
+        let mut reply = channel.unary(method, request, &metadata, CALL_TIMEOUT).await?;
         for address in &self.login_addresses {
             if reply.message()?.is_err_and(|status| status.code != INVALID_ARGUMENT) {
-                reply = self.channel(address).unary(method, request, &metadata, CALL_WITHIN).await.unwrap_or(reply);
+                reply = self.channel(address).unary(method, request, &metadata, CALL_TIMEOUT).await.unwrap_or(reply);
             }
         }
         Ok(reply)
@@ -153,8 +153,8 @@ impl Cluster {
     }
 }
 
-pub(super) fn position_every(options: &EngineOptions) -> Duration {
-    if options.access == Some(Access::Chaos) { FAST_POSITION_EVERY } else { POSITION_EVERY }
+pub(super) fn position_interval(options: &EngineOptions) -> Duration {
+    if options.access == Some(Access::Chaos) { FAST_POSITION_INTERVAL } else { POSITION_INTERVAL }
 }
 
 /// The limit on the size of a member's database, if its metrics can be read.
@@ -174,14 +174,14 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
     let source = |kind| {
         let http = |port| Channel::new(options, &at(port), Protocol::Http1, "");
         let (channel, alternative) = match kind {
-            Kind::Status | Kind::MemberList => (Channel::new(options, address, Protocol::Grpc, IF_SILENT), None),
+            Kind::Status | Kind::MemberList => (Channel::new(options, address, Protocol::Grpc, TIMEOUT_HINT), None),
             Kind::Metrics | Kind::Health if options.metrics_port.is_some() => {
                 // kubeadm and k3s serve the metrics port without TLS, and only on the loopback
                 // address.
                 let metrics = http(options.metrics_port).without_tls();
-                let is_elsewhere =
+                let is_remote =
                     options.addresses.iter().all(|it| address::is_loopback(it)) && !address::is_loopback(address);
-                if is_elsewhere {
+                if is_remote {
                     (http(options.http_port), Some(metrics))
                 } else {
                     (metrics, Some(http(options.http_port)))
@@ -197,7 +197,7 @@ pub(super) fn sources(cluster: &Arc<Cluster>, address: &str) -> Vec<Box<dyn Sour
             alternative,
             symptoms: Symptoms::default(),
             is_first: true,
-            is_harmless: false,
+            is_health_read_only: false,
             applied: None,
         }) as Box<dyn Source>
     };
@@ -227,7 +227,7 @@ impl Member {
     }
 
     pub(super) fn is_silent(&self) -> bool {
-        self.responded_at.borrow().is_none_or(|at| at.elapsed() > CALL_WITHIN * 3 / 4)
+        self.responded_at.borrow().is_none_or(|at| at.elapsed() > CALL_TIMEOUT * 3 / 4)
     }
 
     /// Returns the auth token. Logs in first if there is no token, or if it equals `expired`.
@@ -238,10 +238,10 @@ impl Member {
     ) -> Result<Option<String>, SourceError> {
         let Some(Credentials { user, password, .. }) = self.credentials() else { return Ok(None) };
         let waiting = || SourceError::new(ConnectFailure::Other, "the login has not completed");
-        let mut login = timeout(CALL_WITHIN, self.cluster.login.lock()).await.map_err(|_| waiting())?;
+        let mut login = timeout(CALL_TIMEOUT, self.cluster.login.lock()).await.map_err(|_| waiting())?;
         match &*login {
             Login::Done(token) if expired != Some(token.as_deref().unwrap_or_default()) => return Ok(token.clone()),
-            Login::Rejected(error, at) if at.elapsed() < LOGIN_AGAIN_AFTER => return Err(error.clone()),
+            Login::Rejected(error, at) if at.elapsed() < LOGIN_RETRY_DELAY => return Err(error.clone()),
             Login::Needed | Login::Done(_) | Login::Rejected(..) => {}
         }
         let request = AuthenticateRequest { name: user.clone(), password: password.clone() }.encode_to_vec();
@@ -269,7 +269,7 @@ impl Member {
         channel: &mut Channel,
         method: &str,
         request: &[u8],
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<Reply, SourceError> {
         let mut token = self.token(channel, None).await;
         let mut is_renewed = false;
@@ -278,7 +278,7 @@ impl Member {
             // refused.
             let present = token.as_ref().ok().and_then(Option::as_deref);
             let metadata: Vec<_> = present.iter().map(|token| ("token", *token)).collect();
-            let reply = channel.unary(method, request, &metadata, within).await?;
+            let reply = channel.unary(method, request, &metadata, time_limit).await?;
             let status = reply.message()?.err();
             let wants_login =
                 token.is_ok() && status.as_ref().is_some_and(|it| it.message.contains("user name is empty"));
@@ -365,11 +365,11 @@ impl Call {
                 return None;
             }
             let mut channel = self.separate.cluster.channel(&self.separate.address);
-            let reply = self.separate.unary(&mut channel, method, &[], CALL_WITHIN).await.ok()?;
+            let reply = self.separate.unary(&mut channel, method, &[], CALL_TIMEOUT).await.ok()?;
             matches!(reply.message(), Ok(Ok(_))).then_some(reply)
         };
         let reply = tokio::select! {
-            reply = self.member.unary(&mut self.channel, method, &[], CALL_WITHIN) => reply?,
+            reply = self.member.unary(&mut self.channel, method, &[], CALL_TIMEOUT) => reply?,
             Some(reply) = with_separate_login => reply,
         };
         match reply.message()? {
@@ -411,7 +411,7 @@ impl Call {
     }
 
     async fn metrics(&mut self) -> Result<SourceReading, SourceError> {
-        let reply = self.channel.get("/metrics", METRICS_WITHIN).await?;
+        let reply = self.channel.get("/metrics", METRICS_TIMEOUT).await?;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let mut reading = read::metrics(reply.content()?, now_ms)?;
         if reply.is_new_connection {
@@ -436,9 +436,9 @@ impl Call {
 
     /// Fails if `/health` would write to the log, as it does before 3.5 and with the v2 API turned
     /// on.
-    async fn check_harmless(&mut self) -> Result<(), SourceError> {
+    async fn check_health_is_read_only(&mut self) -> Result<(), SourceError> {
         let mut versions = self.member.version.subscribe();
-        let known = timeout(CALL_WITHIN, versions.wait_for(Option::is_some)).await;
+        let known = timeout(CALL_TIMEOUT, versions.wait_for(Option::is_some)).await;
         let version = known.ok().and_then(|version| version.ok()?.clone());
         let version = version
             .ok_or_else(|| SourceError::new(ConnectFailure::Other, "not called, because the version is unknown"))?;
@@ -448,20 +448,22 @@ impl Call {
         if is_older(&version, "3.5") {
             return Err(writes("before etcd 3.5"));
         }
-        if !self.is_harmless && self.channel.get("/v2/stats/self", CALL_WITHIN).await?.status != StatusCode::NOT_FOUND {
+        if !self.is_health_read_only
+            && self.channel.get("/v2/stats/self", CALL_TIMEOUT).await?.status != StatusCode::NOT_FOUND
+        {
             return Err(writes("with --enable-v2"));
         }
-        self.is_harmless = true;
+        self.is_health_read_only = true;
         Ok(())
     }
 
     async fn health(&mut self) -> Result<SourceReading, SourceError> {
-        let harmless = self.check_harmless().await;
-        self.member.has_probe.store(harmless.is_ok(), Ordering::Relaxed);
-        harmless?;
-        let reply = self.channel.get("/health", HEALTH_WITHIN).await;
+        let read_only = self.check_health_is_read_only().await;
+        self.member.has_probe.store(read_only.is_ok(), Ordering::Relaxed);
+        read_only?;
+        let reply = self.channel.get("/health", HEALTH_TIMEOUT).await;
         // Check again after a reconnect, because etcd may have restarted with other flags.
-        self.is_harmless = reply.as_ref().is_ok_and(|reply| !reply.is_new_connection);
+        self.is_health_read_only = reply.as_ref().is_ok_and(|reply| !reply.is_new_connection);
         match reply {
             Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
                 Ok(reply.complete(read::health(&reply.body)?))
@@ -477,7 +479,7 @@ impl Call {
     async fn call_once(&mut self) -> Result<SourceReading, SourceError> {
         match self.kind {
             Kind::Vars => {
-                let reply = self.channel.get("/debug/vars", CALL_WITHIN).await?;
+                let reply = self.channel.get("/debug/vars", CALL_TIMEOUT).await?;
                 Ok(reply.complete(read::vars(reply.content()?)?))
             }
             Kind::Status => self.status().await,
@@ -576,12 +578,12 @@ impl Source for Call {
 
     fn every(&self) -> Duration {
         match self.kind {
-            Kind::Vars | Kind::Status => position_every(&self.member.cluster.options),
-            Kind::Metrics if self.member.cluster.options.access == Some(Access::Chaos) => FAST_METRICS_EVERY,
-            Kind::MemberList => MEMBERS_EVERY,
-            Kind::Metrics if self.member.has_probe.load(Ordering::Relaxed) => METRICS_EVERY,
-            Kind::Metrics => METRICS_WITHOUT_PROBE_EVERY,
-            Kind::Health => HEALTH_EVERY,
+            Kind::Vars | Kind::Status => position_interval(&self.member.cluster.options),
+            Kind::Metrics if self.member.cluster.options.access == Some(Access::Chaos) => FAST_METRICS_INTERVAL,
+            Kind::MemberList => MEMBERS_INTERVAL,
+            Kind::Metrics if self.member.has_probe.load(Ordering::Relaxed) => METRICS_INTERVAL,
+            Kind::Metrics => METRICS_WITHOUT_PROBE_INTERVAL,
+            Kind::Health => HEALTH_INTERVAL,
         }
     }
 

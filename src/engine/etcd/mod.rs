@@ -55,7 +55,7 @@ const OLDEST_VERSION: &str = "3.4";
 
 fn connect(options: &EngineOptions) -> Dial {
     let spec = TrackSpec {
-        every_us: calls::position_every(options).as_micros() as u64,
+        every_us: calls::position_interval(options).as_micros() as u64,
         ..TrackSpec::new(ENGINE.name, options, ELECTION_TIMEOUT_US, OLDEST_VERSION)
     };
     let cluster = Arc::new(calls::Cluster::new(options.clone()));

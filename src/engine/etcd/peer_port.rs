@@ -22,7 +22,7 @@ const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
 /// etcd logs a warning for each handshake with a client certificate of another CA, so probes are
 /// rare.
 const INTERVAL: Duration = Duration::from_mins(10);
-const TROUBLED_INTERVAL: Duration = Duration::from_secs(10);
+const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(10);
 
 const NOT_READY: &str =
     "its peer port responds but its client port does not, as when it has not reached a majority since it started";
@@ -71,8 +71,8 @@ impl PeerPort {
     async fn contact(&self, url: &str) -> Result<Reply, SourceError> {
         let peer = authority(url);
         // The loopback address of a remote member would connect to the local machine.
-        let is_elsewhere = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
-        if is_elsewhere || address::check(peer, Purpose::Connect).is_err() {
+        let is_remote = address::is_loopback(peer) && !address::is_loopback(&self.member.address);
+        if is_remote || address::check(peer, Purpose::Connect).is_err() {
             return Err(SourceError::new(ConnectFailure::Other, "its address cannot be used from here"));
         }
         let channel = Channel::new(&self.member.cluster.options, peer, Protocol::Http1, "");
@@ -84,7 +84,7 @@ impl PeerPort {
 
     /// Guesses the member's actual peer URL after the listed URL has failed. Another member's URL
     /// must be reachable, to rule out a local network problem.
-    async fn find_elsewhere(&self, listed: &str) -> Option<String> {
+    async fn find_actual_url(&self, listed: &str) -> Option<String> {
         let members = self.member.cluster.members.borrow().clone();
         let id = self.member.id()?;
         let host = address::host(members.iter().find(|member| member.id == id)?.address.as_ref()?);
@@ -106,7 +106,7 @@ impl PeerPort {
             Ok(None) => return Ok(SourceReading { if_silent: is_silent.then_some(not_ready), ..reading }),
             Err(error) => {
                 let real =
-                    if error.failure == ConnectFailure::NoAnswer { None } else { self.find_elsewhere(url).await };
+                    if error.failure == ConnectFailure::NoAnswer { None } else { self.find_actual_url(url).await };
                 let problem = real.map(|real| {
                     (Cause::PeerAddress, format!("it listens at {real}, but its peer URL is {url} ({})", error.why))
                 });
@@ -169,7 +169,7 @@ impl PeerPort {
                 .result
                 .as_ref()
                 .is_ok_and(|reading| !reading.problems.is_empty() || !reading.peer_problems.is_empty());
-            let interval = if is_silent || has_problem || newcomer.is_some() { TROUBLED_INTERVAL } else { INTERVAL };
+            let interval = if is_silent || has_problem || newcomer.is_some() { UNHEALTHY_INTERVAL } else { INTERVAL };
             let is_unchanged = last.url == url && last.was_silent == is_silent && last.members == members;
             if is_unchanged && last.at.elapsed() < interval {
                 return last.result.clone();

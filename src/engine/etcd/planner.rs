@@ -30,7 +30,7 @@ pub(super) fn operation(request: PlanRequest) -> Result<Option<Box<dyn PlannedOp
 
 /// Parses a `ctl` operation. Returns `None` if it needs no plan, such as `status`.
 fn parse(line: &str) -> Result<Option<EtcdOperation>, GrammarError> {
-    let invalid = |sentence: &str| GrammarError { sentence: sentence.to_owned(), at: 0 };
+    let invalid = |message: &str| GrammarError { sentence: message.to_owned(), at: 0 };
     let new_member = |name: &str, url: &str| {
         let url = url.trim_end_matches('/');
         let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));

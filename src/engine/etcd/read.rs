@@ -78,7 +78,7 @@ fn hex_id(text: &str) -> Option<String> {
     id(u64::from_str_radix(text, 16).ok()?)
 }
 
-fn at_most(count: usize) -> Result<(), SourceError> {
+fn check_member_count(count: usize) -> Result<(), SourceError> {
     if count > MEMBERS_MAX { Err(SourceError::malformed(format!("it lists {count} members"))) } else { Ok(()) }
 }
 
@@ -98,7 +98,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
         SourceError::malformed(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
     let status = status.ok_or_else(|| SourceError::malformed("it has no `raft.status`").lasting())?;
-    at_most(status.progress.len())?;
+    check_member_count(status.progress.len())?;
     let role = match status.state.as_str() {
         "StateFollower" => Role::Follower,
         "StatePreCandidate" => Role::PreCandidate,
@@ -148,7 +148,7 @@ pub fn vars(body: &[u8]) -> Result<SourceReading, SourceError> {
     })
 }
 
-fn answered_by(header: Option<ResponseHeader>) -> Result<SourceReading, SourceError> {
+fn reading_from_header(header: Option<ResponseHeader>) -> Result<SourceReading, SourceError> {
     let header =
         header.filter(|header| header.member_id != 0).ok_or_else(|| SourceError::malformed("it has no member id"))?;
     Ok(SourceReading {
@@ -171,7 +171,7 @@ fn alarm(name: &str, member: Option<String>) -> ClusterAlarm {
 /// add a log entry.
 pub fn status(message: &[u8]) -> Result<SourceReading, SourceError> {
     let status = StatusResponse::decode(message).map_err(SourceError::malformed)?;
-    let reading = answered_by(status.header)?;
+    let reading = reading_from_header(status.header)?;
     let leader = id(status.leader);
     let role = if leader == reading.member { Role::Leader } else { Role::Follower };
     let raised = |error: &String| {
@@ -208,7 +208,7 @@ pub fn member_list(
     address: impl Fn(&[String]) -> Option<String>,
 ) -> Result<SourceReading, SourceError> {
     let list = MemberListResponse::decode(message).map_err(SourceError::malformed)?;
-    at_most(list.members.len())?;
+    check_member_count(list.members.len())?;
     if list.members.iter().any(|member| member.id == 0) {
         return Err(SourceError::reported(
             Cause::Proxy,
@@ -232,7 +232,7 @@ pub fn member_list(
             is_learner: member.is_learner,
         })
     });
-    Ok(SourceReading { members: Some(members.collect()), ..answered_by(list.header)? })
+    Ok(SourceReading { members: Some(members.collect()), ..reading_from_header(list.header)? })
 }
 
 /// Parses a reply to `GET /metrics` that was received at `now_unix_ms`.

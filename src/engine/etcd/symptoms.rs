@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_must_keep_rising() {
+    fn only_steadily_rising_counters_are_reported() {
         for (line, cause) in [
             ("etcd_server_proposals_failed_total $", Cause::FailedProposals),
             ("etcd_server_slow_apply_total $", Cause::SlowRequests),

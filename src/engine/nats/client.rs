@@ -31,7 +31,8 @@ impl Connection {
         let info: Value = serde_json::from_str(this.line().await?.strip_prefix("INFO ").unwrap_or_default())?;
         if let Some(tls) = &options.tls {
             let secured = tls.connect(this.wire.into_inner(), address::host(address), b"nats").await;
-            this.wire = BufReader::new(secured.map_err(|SourceError { why, .. }| io::Error::other(why))?.wire);
+            this.wire =
+                BufReader::new(secured.map_err(|SourceError { why: message, .. }| io::Error::other(message))?.wire);
         } else if info["tls_required"] == true {
             return Err(io::Error::other("the client port requires TLS: use nats+tls:// with the server's https_port"));
         }
@@ -53,15 +54,15 @@ impl Connection {
         (&mut self.wire).take(BYTES_MAX as u64).read_line(&mut line).await?;
         match line.strip_suffix("\r\n") {
             None => Err(io::Error::other("the server closed the connection")),
-            Some(line) if let Some(why) = line.strip_prefix("-ERR ") => {
-                Err(io::Error::other(format!("{why}; check --user and --password-file, or --token-file")))
+            Some(line) if let Some(message) = line.strip_prefix("-ERR ") => {
+                Err(io::Error::other(format!("{message}; check --user and --password-file, or --token-file")))
             }
             Some("PING") => self.send(b"PONG\r\n").await.map(|()| String::new()),
             Some(line) => Ok(line.to_owned()),
         }
     }
 
-    /// Returns the JSON reply, or `None` if nobody listens on the subject. Each header ends with
+    /// Returns the JSON reply, or `None` if the subject has no subscriber. Each header ends with
     /// CRLF.
     pub(super) async fn request(&mut self, subject: &str, headers: &str, body: &[u8]) -> io::Result<Option<Value>> {
         if subject.contains(char::is_whitespace) {

@@ -145,14 +145,14 @@ impl SurveyGroups for Survey {
             let reports: BTreeMap<_, _> = results.iter().flatten().map(|report| (&report.name, report)).collect();
             let groups: BTreeSet<_> = reports.values().flat_map(|report| report.groups.keys()).collect();
             if groups.is_empty() {
-                let why = servers().map(|(server, result)| {
+                let message = servers().map(|(server, result)| {
                     format!(
                         "{}: {}",
                         server.address,
                         result.as_ref().map_or_else(|error| &*error.why, |_| "it has no Raft groups")
                     )
                 });
-                return Err(safe(&why.collect::<Vec<_>>().join("; ")));
+                return Err(safe(&message.collect::<Vec<_>>().join("; ")));
             }
             let replicas = reports.values().flat_map(|report| report.groups.values());
             let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();

@@ -12,7 +12,7 @@ use crate::transport::net::BoxFuture;
 
 /// The health check visits every stream and consumer, so it is called rarely.
 const INTERVAL: Duration = Duration::from_secs(30);
-const TROUBLED_INTERVAL: Duration = Duration::from_secs(5);
+const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The delay before a failed health check is repeated, because it can fail briefly under load.
 const CONFIRM_AFTER: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ impl Source for Health {
     }
 
     fn every(&self) -> Duration {
-        if self.is_healthy { INTERVAL } else { TROUBLED_INTERVAL }
+        if self.is_healthy { INTERVAL } else { UNHEALTHY_INTERVAL }
     }
 
     fn poll(&mut self) -> BoxFuture<'_, Result<SourceReading, SourceError>> {

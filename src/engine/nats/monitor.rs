@@ -135,8 +135,8 @@ impl Monitor {
         let [start, now] = ["start", "now"].map(|name| OffsetDateTime::parse(varz[name].as_str()?, &Rfc3339).ok());
         let config = &varz["jetstream"]["config"];
         let interval_ns = config["sync_interval"].as_u64().filter(|_| config["sync_always"] != true);
-        if let Some(why) = super::track_spec(&EngineOptions::default()).too_old(&text(&varz["version"])) {
-            return Err(SourceError::new(ConnectFailure::Other, why).lasting());
+        if let Some(message) = super::track_spec(&EngineOptions::default()).too_old(&text(&varz["version"])) {
+            return Err(SourceError::new(ConnectFailure::Other, message).lasting());
         }
         let nearly_full = |(kind, setting): (&str, &str)| {
             let stats = &varz["jetstream"]["stats"];

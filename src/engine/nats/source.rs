@@ -145,7 +145,7 @@ impl Server {
     /// Resolves the group again after this server did not list it. The error says why the group is
     /// missing.
     async fn look_up(&mut self, wanted: &str) -> Result<(String, RaftzGroup), SourceError> {
-        let error = |why: String| SourceError::reported(Cause::ReplicaStopped, why);
+        let error = |message: String| SourceError::reported(Cause::ReplicaStopped, message);
         self.monitor.check_enabled().await?;
         if wanted == META {
             return Err(SourceError::reported(Cause::NoRaft, NO_JETSTREAM));

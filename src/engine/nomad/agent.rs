@@ -37,12 +37,12 @@ pub(super) struct Cluster {
     product: &'static Product,
     options: EngineOptions,
     token: BearerToken,
-    known: Mutex<Known>,
+    known: Mutex<SharedState>,
 }
 
 /// The state that the pollers of all servers share.
 #[derive(Default)]
-struct Known {
+struct SharedState {
     members: Vec<ListedMember>,
     names: BTreeMap<String, String>,
     responded_at: BTreeMap<String, Instant>,
@@ -50,7 +50,7 @@ struct Known {
     unjoined: BTreeMap<String, u64>,
 }
 
-impl Known {
+impl SharedState {
     fn is_silent(&self, id: &str) -> bool {
         self.responded_at.get(id).is_none_or(|at| at.elapsed() > SILENT_AFTER)
     }
@@ -94,7 +94,7 @@ impl Agent {
 
     /// Reads autopilot's report if a server is unresponsive. On a follower, only an unresponsive
     /// leader triggers the call.
-    async fn ask_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
+    async fn read_autopilot(&mut self, reading: &SourceReading) -> Option<BTreeMap<String, PeerContact>> {
         let mut autopilot = std::mem::take(&mut self.autopilot);
         let position = reading.position.as_ref()?;
         let is_silent = |id: &str| lock(&self.cluster.known).is_silent(id);
@@ -194,8 +194,8 @@ impl Agent {
         }
         self.denials = if self.cluster.token.reload() { 0 } else { self.denials.saturating_add(1) };
         let variable = self.cluster.product.variables.token;
-        let why = format!("permission denied: pass a token with agent read access in {variable} or --token-file");
-        Err(SourceError { why, is_lasting: self.denials > QUICK_RETRIES, ..error })
+        let message = format!("permission denied: pass a token with agent read access in {variable} or --token-file");
+        Err(SourceError { why: message, is_lasting: self.denials > QUICK_RETRIES, ..error })
     }
 
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
@@ -206,7 +206,7 @@ impl Agent {
         self.denials = 0;
         self.id.clone_from(&reading.member);
         lock(&self.cluster.known).responded_at.extend(self.id.clone().map(|id| (id, Instant::now())));
-        reading.peers = self.ask_autopilot(&reading).await.unwrap_or_default();
+        reading.peers = self.read_autopilot(&reading).await.unwrap_or_default();
         self.autopilot.progress.apply(&mut reading);
 
         let mut known = lock(&self.cluster.known);

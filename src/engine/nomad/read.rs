@@ -47,7 +47,7 @@ pub(super) fn gossip_size(reply: &Value) -> Option<u64> {
 
 /// Reads the reply of a Nomad or Consul server.
 pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
-    let (product, stats, member, place) = if reply.get("Stats").is_some() {
+    let (product, stats, member, location_tag) = if reply.get("Stats").is_some() {
         ("consul", &reply["Stats"], &reply["Member"], "dc")
     } else {
         ("nomad", &reply["stats"], &reply["member"], "region")
@@ -74,7 +74,8 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
     let not_joined = members.is_empty().then(|| {
         let text = |value: &Value| value.as_str().unwrap_or("unknown").to_owned();
         let gossip = or_dash(gossip_size(reply));
-        let settings = format!("{place} {}, bootstrap_expect {}", text(&tags[place]), text(&tags["expect"]));
+        let settings =
+            format!("{location_tag} {}, bootstrap_expect {}", text(&tags[location_tag]), text(&tags["expect"]));
         (Cause::Disconnected, format!("it has never joined a Raft cluster ({settings}, members in gossip: {gossip})"))
     });
     // Report a changed address only if there is no leader, because a leader corrects it
@@ -108,5 +109,5 @@ pub(super) fn agent(reply: &Value) -> Result<SourceReading, SourceError> {
         members: Some(members),
         ..SourceReading::default()
     };
-    Ok(reading.of_cluster(format!("{product}-{}", tags[place].as_str().unwrap_or_default())))
+    Ok(reading.of_cluster(format!("{product}-{}", tags[location_tag].as_str().unwrap_or_default())))
 }

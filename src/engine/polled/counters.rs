@@ -24,7 +24,7 @@ struct Link {
     received: u64,
     sent: u64,
     /// The time of the first sample with the current value of `received`.
-    still_since_us: u64,
+    unchanged_since_us: u64,
     /// The time of the last sample before `received` increased, if it ever has.
     rose_after_us: Option<u64>,
     /// The time since which the link has continuously sent more than keepalives.
@@ -40,7 +40,7 @@ pub(super) struct Counters {
     links: BTreeMap<String, Link>,
     syncs: VecDeque<(u64, SyncHistogram)>,
     /// The time of the first sample with the current number of syncs.
-    syncs_still_since_us: u64,
+    syncs_unchanged_since_us: u64,
 }
 
 fn count(histogram: &SyncHistogram) -> u64 {
@@ -52,12 +52,12 @@ impl Counters {
         let link = |(received, sent): (u64, u64)| Link { received, sent, ..Self::unused_link(at_us) };
         let links = sample.traffic.iter().flatten().map(|(peer, bytes)| (peer.clone(), link(*bytes))).collect();
         let syncs = sample.syncs.iter().map(|syncs| (at_us, syncs.clone())).collect();
-        Self { first_us: at_us, last_us: at_us, last: sample, links, syncs, syncs_still_since_us: at_us }
+        Self { first_us: at_us, last_us: at_us, last: sample, links, syncs, syncs_unchanged_since_us: at_us }
     }
 
     /// Returns a link without traffic. Engines omit such links from their counters.
     const fn unused_link(since_us: u64) -> Link {
-        Link { received: 0, sent: 0, still_since_us: since_us, rose_after_us: None, sending_since_us: since_us }
+        Link { received: 0, sent: 0, unchanged_since_us: since_us, rose_after_us: None, sending_since_us: since_us }
     }
 
     /// Returns whether the process has restarted since the previous sample.
@@ -79,7 +79,7 @@ impl Counters {
                 .remove(peer)
                 .unwrap_or_else(|| Link { sending_since_us: before_us, ..Self::unused_link(self.first_us) });
             if *received != link.received {
-                link.still_since_us = at_us;
+                link.unchanged_since_us = at_us;
                 link.rose_after_us = Some(before_us);
             }
             if sent.saturating_sub(link.sent).saturating_mul(1_000_000) <= SENDING_BYTES_PER_SECOND * span_us {
@@ -88,7 +88,7 @@ impl Counters {
             self.links.insert(peer.clone(), Link { received: *received, sent: *sent, ..link });
         }
         if sample.syncs.as_ref().map(count) != self.last.syncs.as_ref().map(count) {
-            self.syncs_still_since_us = at_us;
+            self.syncs_unchanged_since_us = at_us;
         }
         self.syncs.extend(sample.syncs.iter().map(|syncs| (at_us, syncs.clone())));
         while self.syncs.len() > 2 && self.syncs[0].0 + SYNC_WINDOW_US < at_us {
@@ -112,7 +112,7 @@ impl Counters {
             peer,
             received_bytes: link.received,
             sent_bytes: link.sent,
-            silent_us: self.last_us - link.still_since_us,
+            silent_us: self.last_us - link.unchanged_since_us,
             heard_within_us: link.rose_after_us.map(|at_us| now_us.saturating_sub(at_us)),
             sending_us: self.last_us - link.sending_since_us,
         })
@@ -121,7 +121,7 @@ impl Counters {
     /// Returns the time without a completed sync, starting no earlier than `since_us`.
     pub(super) fn without_sync_us(&self, since_us: u64) -> Option<u64> {
         self.last.syncs.as_ref()?;
-        self.last_us.checked_sub(self.syncs_still_since_us.max(since_us)).filter(|us| *us > 0)
+        self.last_us.checked_sub(self.syncs_unchanged_since_us.max(since_us)).filter(|us| *us > 0)
     }
 
     pub(super) fn sync_latency(&self) -> Latency {

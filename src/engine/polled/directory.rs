@@ -77,8 +77,8 @@ impl Directory {
         if let Some((id, _)) = self.members.get(native_id) {
             return Some(*id);
         }
-        let place = Some(self.members.len()).filter(|place| *place < MEMBERS_MAX)? as u64;
-        let id = NodeId(LABELED | place << HASH_BITS | xxh3_64(native_id.as_bytes()) >> (64 - HASH_BITS));
+        let position = Some(self.members.len()).filter(|position| *position < MEMBERS_MAX)? as u64;
+        let id = NodeId(LABELED | position << HASH_BITS | xxh3_64(native_id.as_bytes()) >> (64 - HASH_BITS));
         let verbatim = Some((native_id.to_owned(), String::new()));
         let label = MemberLabel { name: word(native_id), native_id: word(native_id), awaited_at: None, verbatim };
         labels::set(id.0, &label.name);

@@ -41,7 +41,7 @@ enum Sender {
     Http2(http2::SendRequest<Full<Bytes>>),
 }
 
-struct Open {
+struct Connection {
     sender: Sender,
     certificate: Option<ServerCertificate>,
     /// The error message to use if the connection closes before the first reply.
@@ -58,8 +58,8 @@ pub(in crate::engine) struct Channel {
     tls: Option<ClientTls>,
     /// The hint that is added to the error if the server accepts the connection but does not
     /// respond.
-    if_silent: &'static str,
-    open: Option<Open>,
+    timeout_hint: &'static str,
+    open: Option<Connection>,
     /// Whether any call has had a reply, which shows that the port and the protocol are right.
     has_worked: bool,
     limit: usize,
@@ -147,13 +147,13 @@ impl Channel {
         options: &EngineOptions,
         address: &str,
         protocol: Protocol,
-        if_silent: &'static str,
+        timeout_hint: &'static str,
     ) -> Self {
         Self {
             address: address.to_owned(),
             protocol,
             tls: options.tls.clone(),
-            if_silent,
+            timeout_hint,
             open: None,
             has_worked: false,
             limit: REPLY_BYTES_MAX,
@@ -176,8 +176,8 @@ impl Channel {
         Self { limit, ..self }
     }
 
-    pub(in crate::engine) async fn get(&mut self, path: &str, within: Duration) -> Result<Reply, SourceError> {
-        self.get_as(path, None, within).await
+    pub(in crate::engine) async fn get(&mut self, path: &str, time_limit: Duration) -> Result<Reply, SourceError> {
+        self.get_as(path, None, time_limit).await
     }
 
     /// Sends a GET request with an optional bearer token.
@@ -185,14 +185,15 @@ impl Channel {
         &mut self,
         path: &str,
         token: Option<&str>,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<Reply, SourceError> {
         let mut request = Request::get(path).header(HOST, &self.address);
         if let Some(token) = token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
         let request = request.body(Full::default());
-        self.call(request.map_err(|error| SourceError::new(ConnectFailure::Other, error.to_string()))?, within).await
+        self.call(request.map_err(|error| SourceError::new(ConnectFailure::Other, error.to_string()))?, time_limit)
+            .await
     }
 
     /// Calls a gRPC method, such as `/etcdserverpb.Maintenance/Status`.
@@ -201,9 +202,9 @@ impl Channel {
         method: &str,
         message: &[u8],
         metadata: &[(&'static str, &str)],
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<Reply, SourceError> {
-        self.call(self.grpc_request(method, message, metadata)?, within).await
+        self.call(self.grpc_request(method, message, metadata)?, time_limit).await
     }
 
     /// Calls a streaming gRPC method with an empty request, and passes each message to `each`. The
@@ -212,16 +213,16 @@ impl Channel {
         &mut self,
         method: &str,
         metadata: &[(&'static str, &str)],
-        within: Duration,
+        time_limit: Duration,
         mut each: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Result<(), GrpcStatus>, SourceError> {
-        let silent = SourceError::new(ConnectFailure::NoAnswer, format!("no data for {} s", within.as_secs()));
-        let broken = |error: hyper::Error| SourceError::new(ConnectFailure::Other, innermost(&error));
-        let mut open = self.take_connection(Instant::now() + within, within, &silent).await?;
-        let sent = timeout(within, open.sender.send(self.grpc_request(method, &[], metadata)?)).await;
+        let silent = SourceError::new(ConnectFailure::NoAnswer, format!("no data for {} s", time_limit.as_secs()));
+        let broken = |error: hyper::Error| SourceError::new(ConnectFailure::Other, root_cause(&error));
+        let mut open = self.take_connection(Instant::now() + time_limit, time_limit, &silent).await?;
+        let sent = timeout(time_limit, open.sender.send(self.grpc_request(method, &[], metadata)?)).await;
         let (mut head, mut body) = sent.map_err(|_| silent.clone())?.map_err(broken)?.into_parts();
         let mut buffer = BytesMut::new();
-        while let Some(frame) = timeout(within, body.frame()).await.map_err(|_| silent.clone())? {
+        while let Some(frame) = timeout(time_limit, body.frame()).await.map_err(|_| silent.clone())? {
             match frame.map_err(broken)?.into_data() {
                 Ok(data) if buffer.len() <= REPLY_BYTES_MAX => buffer.extend_from_slice(&data),
                 Ok(_) => return Err(SourceError::malformed("a gRPC message is too large, or compressed")),
@@ -229,7 +230,7 @@ impl Channel {
             }
             while let Some(length) = first_message(&buffer).map(<[u8]>::len) {
                 each(&buffer.split_to(PREFIX_BYTES + length)[PREFIX_BYTES..])
-                    .map_err(|why| SourceError::new(ConnectFailure::Other, why))?;
+                    .map_err(|reason| SourceError::new(ConnectFailure::Other, reason))?;
             }
         }
         grpc_status(&head.headers)
@@ -256,10 +257,10 @@ impl Channel {
     }
 
     /// Reads the server's certificate without trusting it, and sends no request.
-    pub(in crate::engine) async fn inspect_certificate(&self, within: Duration) -> Result<Reply, SourceError> {
+    pub(in crate::engine) async fn inspect_certificate(&self, time_limit: Duration) -> Result<Reply, SourceError> {
         let call = Box::pin(async move {
-            let deadline = Instant::now() + within;
-            let wire = self.dial(deadline, within).await?;
+            let deadline = Instant::now() + time_limit;
+            let wire = self.dial(deadline, time_limit).await?;
             let handshake = timeout_at(deadline, tls::inspect(wire, address::host(&self.address), self.tls.as_ref()));
             let certificate = handshake
                 .await
@@ -274,21 +275,21 @@ impl Channel {
         }
     }
 
-    async fn call(&mut self, request: Request<Full<Bytes>>, within: Duration) -> Result<Reply, SourceError> {
-        let Some(interceptor) = self.interceptor.clone() else { return self.exchange(request, within).await };
+    async fn call(&mut self, request: Request<Full<Bytes>>, time_limit: Duration) -> Result<Reply, SourceError> {
+        let Some(interceptor) = self.interceptor.clone() else { return self.exchange(request, time_limit).await };
         let address = self.address.clone();
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
-        interceptor.intercept(&address, &path, Box::pin(self.exchange(request, within))).await
+        interceptor.intercept(&address, &path, Box::pin(self.exchange(request, time_limit))).await
     }
 
-    async fn exchange(&mut self, request: Request<Full<Bytes>>, within: Duration) -> Result<Reply, SourceError> {
-        let deadline = Instant::now() + within;
+    async fn exchange(&mut self, request: Request<Full<Bytes>>, time_limit: Duration) -> Result<Reply, SourceError> {
+        let deadline = Instant::now() + time_limit;
         let silent = SourceError::new(
             ConnectFailure::NoAnswer,
-            format!("connected, but no response within {} s{}", within.as_secs(), self.if_silent),
+            format!("connected, but no response within {} s{}", time_limit.as_secs(), self.timeout_hint),
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
-        let mut open = self.take_connection(deadline, within, &silent).await?;
+        let mut open = self.take_connection(deadline, time_limit, &silent).await?;
         let exchange = async {
             let (head, body) = open.sender.send(request).await?.into_parts();
             let collected = Limited::new(body, self.limit).collect().await?;
@@ -317,27 +318,32 @@ impl Channel {
     async fn take_connection(
         &mut self,
         deadline: Instant,
-        within: Duration,
+        time_limit: Duration,
         silent: &SourceError,
-    ) -> Result<Open, SourceError> {
+    ) -> Result<Connection, SourceError> {
         match self.open.take().filter(|open| !open.sender.is_closed()) {
             Some(open) => Ok(open),
             None if self.is_pinned => Err(SourceError::new(ConnectFailure::Refused, "the connection was closed")),
-            None => self.connect(deadline, within, silent).await,
+            None => self.connect(deadline, time_limit, silent).await,
         }
     }
 
-    async fn dial(&self, deadline: Instant, within: Duration) -> Result<Wire, SourceError> {
+    async fn dial(&self, deadline: Instant, time_limit: Duration) -> Result<Wire, SourceError> {
         let late =
-            |_| SourceError::new(ConnectFailure::Timeout, format!("no connection within {} s", within.as_secs()));
+            |_| SourceError::new(ConnectFailure::Timeout, format!("no connection within {} s", time_limit.as_secs()));
         timeout_at(deadline, Tcp.dial(&self.address)).await.map_err(late)?.map_err(|error| match error.kind() {
             io::ErrorKind::ConnectionRefused => SourceError::new(ConnectFailure::Refused, "connection refused"),
             _ => SourceError::new(ConnectFailure::Other, error.to_string()),
         })
     }
 
-    async fn connect(&self, deadline: Instant, within: Duration, silent: &SourceError) -> Result<Open, SourceError> {
-        let mut wire = self.dial(deadline, within).await?;
+    async fn connect(
+        &self,
+        deadline: Instant,
+        time_limit: Duration,
+        silent: &SourceError,
+    ) -> Result<Connection, SourceError> {
+        let mut wire = self.dial(deadline, time_limit).await?;
         let mut certificate = None;
         let mut if_closed = None;
         if let Some(tls) = &self.tls {
@@ -363,32 +369,34 @@ impl Channel {
             })
         };
         let sender = timeout_at(deadline, sender).await.map_err(|_| silent.clone())?;
-        let sender = sender.map_err(|error| SourceError::new(ConnectFailure::Other, innermost(&error)))?;
-        Ok(Open { sender, certificate, if_closed, has_answered: false, _task: task })
+        let sender = sender.map_err(|error| SourceError::new(ConnectFailure::Other, root_cause(&error)))?;
+        Ok(Connection { sender, certificate, if_closed, has_answered: false, _task: task })
     }
 
-    fn explain(&self, error: &(dyn Error + 'static), open: &Open) -> SourceError {
+    fn explain(&self, error: &(dyn Error + 'static), open: &Connection) -> SourceError {
         if error.is::<http_body_util::LengthLimitError>() {
             return SourceError::malformed(format!("it is larger than {}", size(self.limit as u64))).lasting();
         }
         match open.if_closed {
-            _ if open.has_answered => SourceError::new(ConnectFailure::Other, innermost(error)),
+            _ if open.has_answered => SourceError::new(ConnectFailure::Other, root_cause(error)),
             // A closed connection may just mean that the server exited. If the client certificate
             // has worked before, blame it only after a TLS alert.
-            Some(why)
-                if innermost(error).contains("alert") || !self.tls.as_ref().is_some_and(ClientTls::was_accepted) =>
+            Some(reason)
+                if root_cause(error).contains("alert") || !self.tls.as_ref().is_some_and(ClientTls::was_accepted) =>
             {
-                SourceError::new(ConnectFailure::Tls, why)
+                SourceError::new(ConnectFailure::Tls, reason)
             }
-            _ if self.tls.is_some() || self.has_worked => SourceError::new(ConnectFailure::Other, innermost(error)),
+            _ if self.tls.is_some() || self.has_worked => SourceError::new(ConnectFailure::Other, root_cause(error)),
             _ => {
                 let hint = match self.protocol {
                     Protocol::Grpc => "check that this is the client port; if it uses TLS, add `+tls` to the scheme",
                     Protocol::Http1 => "check that this port serves HTTP",
                 };
-                let why =
-                    format!("{}; behind a tunnel or proxy, the server may be down. Otherwise {hint}", innermost(error));
-                SourceError::new(ConnectFailure::Other, why)
+                let reason = format!(
+                    "{}; behind a tunnel or proxy, the server may be down. Otherwise {hint}",
+                    root_cause(error)
+                );
+                SourceError::new(ConnectFailure::Other, reason)
             }
         }
     }
@@ -417,6 +425,6 @@ impl Sender {
 }
 
 /// Returns the message of an error's root cause, which is the most specific.
-fn innermost(error: &(dyn Error + 'static)) -> String {
-    error.source().map_or_else(|| error.to_string(), innermost)
+fn root_cause(error: &(dyn Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }

@@ -176,20 +176,20 @@ pub struct SourceError {
 
 impl SourceError {
     #[must_use]
-    pub fn new(failure: ConnectFailure, why: impl Into<String>) -> Self {
-        Self { member: None, failure, why: why.into(), is_lasting: false }
+    pub fn new(failure: ConnectFailure, message: impl Into<String>) -> Self {
+        Self { member: None, failure, why: message.into(), is_lasting: false }
     }
 
     /// Returns the error for a member that responds, but reports why it has no Raft state.
     #[must_use]
-    pub fn reported(cause: Cause, why: impl Into<String>) -> Self {
-        Self::new(ConnectFailure::Reported(cause), why)
+    pub fn reported(cause: Cause, message: impl Into<String>) -> Self {
+        Self::new(ConnectFailure::Reported(cause), message)
     }
 
     /// Returns the error for an unparsable or unexpected reply.
     #[must_use]
-    pub fn malformed(why: impl std::fmt::Display) -> Self {
-        Self::new(ConnectFailure::Other, format!("unexpected reply: {why}"))
+    pub fn malformed(message: impl std::fmt::Display) -> Self {
+        Self::new(ConnectFailure::Other, format!("unexpected reply: {message}"))
     }
 
     #[must_use]

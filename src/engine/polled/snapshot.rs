@@ -38,12 +38,13 @@ pub fn view(
         let Some(id) = directory.id(&member.id).filter(|id| view.nodes.iter().all(|node| node.id != *id)) else {
             continue;
         };
-        let (failure, why) = absence(member).map(|error| (error.failure, error.why)).unzip();
-        let why = why.unwrap_or_else(|| "no endpoint is known to lead to it".to_owned());
+        let (failure, message) = absence(member).map(|error| (error.failure, error.why)).unzip();
+        let message = message.unwrap_or_else(|| "no endpoint is known to lead to it".to_owned());
         let peers = contacts.iter().filter_map(|peers| peers.get(&member.id).copied()).min();
         let indirect = IndirectEvidence { is_out_of_reach: failure.is_none(), peers };
         let reach = Some(Reach { failure, indirect, ..Reach::default() });
-        view.nodes.push(NodeView { reach, ..NodeView::new(id, RunState::Unreachable { since_us: 0, why }, None) });
+        view.nodes
+            .push(NodeView { reach, ..NodeView::new(id, RunState::Unreachable { since_us: 0, why: message }, None) });
     }
     let mut labels: BTreeMap<_, _> = members.iter().filter_map(|member| directory.label(&member.id)).collect();
     for node in &mut view.nodes {

@@ -65,10 +65,10 @@ impl ClientTls {
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let certified = |(cert, key): (&Path, &Path)| {
-            let unfit = |why: rustls::Error| TlsError::KeyMismatch {
+            let unfit = |message: rustls::Error| TlsError::KeyMismatch {
                 cert: cert.into(),
                 key: key.into(),
-                reason: why.to_string(),
+                reason: message.to_string(),
             };
             let signer = provider.key_provider.load_private_key(tls::read_key(key)?).map_err(unfit)?;
             let certified = CertifiedKey::new(tls::read_certificates(cert)?, signer);
@@ -144,7 +144,7 @@ fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> SourceErro
             format!("the TLS handshake failed ({error}); if it does not use TLS, leave out `+tls`"),
         );
     };
-    let why = match error {
+    let message = match error {
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "its certificate is not signed by the CA of --tls-ca: pass the CA of this cluster".to_owned()
         }
@@ -167,5 +167,5 @@ fn explain(error: &io::Error, host: &str, if_closed: Option<&str>) -> SourceErro
         }
         error => format!("the TLS handshake failed: {error}"),
     };
-    SourceError::new(ConnectFailure::Tls, why)
+    SourceError::new(ConnectFailure::Tls, message)
 }

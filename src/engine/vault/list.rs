@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
 
 use super::HEARTBEAT_US;
-use super::read::{self, OwnState};
+use super::read::{self, MemberStatus};
 use crate::engine::EngineOptions;
 use crate::engine::polled::http::Channel;
 use crate::engine::polled::json::TIMEOUT;
@@ -115,9 +115,9 @@ impl List {
             let api = member.address.as_deref();
             let has_api_port = api.and_then(port) == Some(own_port);
             let has_port = has_api_port || port(&member.peer_address) == Some(own_port + 1);
-            let is_it = (has_port && is_same_host(address, &member.peer_address).await)
+            let is_match = (has_port && is_same_host(address, &member.peer_address).await)
                 || (has_api_port && is_same_host(address, api?).await);
-            is_it.then(|| member.id.clone())
+            is_match.then(|| member.id.clone())
         });
         join_all(matches).await.into_iter().flatten().next()
     }
@@ -223,8 +223,8 @@ impl Cluster {
             ids.retain(|other| *other != id);
         }
         ids.sort();
-        let place = ports.iter().position(|port| *port == address).filter(|_| ports.len() == ids.len())?;
-        Some(ids[place].clone())
+        let position = ports.iter().position(|port| *port == address).filter(|_| ports.len() == ids.len())?;
+        Some(ids[position].clone())
     }
 
     async fn get(&self, channel: &mut Channel, path: &str) -> Result<Value, SourceError> {
@@ -256,7 +256,7 @@ impl Cluster {
 
     /// Reads the member list, or keeps the previous members on failure. A standby forwards the
     /// calls to the active member.
-    pub(super) async fn read_list(&self, channel: &mut Channel, state: &OwnState) {
+    pub(super) async fn read_list(&self, channel: &mut Channel, state: &MemberStatus) {
         let replies = match self.get(channel, "/v1/sys/storage/raft/autopilot/state").await {
             Ok(autopilot) => self.get(channel, HA_STATUS).await.map(|ha_status| (autopilot, ha_status)),
             // Try a second endpoint, to see whether the internal error affects all requests.

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::list::{Cluster, List, RATE_LIMITED, REFUSED_INTERVAL};
-use super::read::OwnState;
+use super::read::MemberStatus;
 use crate::engine::polled::Source;
 use crate::engine::polled::http::{Channel, Reply};
 use crate::engine::polled::json::{self, TIMEOUT};
@@ -43,9 +43,10 @@ impl Member {
         }
     }
 
-    async fn ask_once(&mut self) -> Result<(OwnState, Reply), SourceError> {
+    async fn read_state_once(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
         let reply = self.channel.get("/v1/sys/health", TIMEOUT).await?;
-        let mut state = OwnState { health: json::parse(&reply.body).or_else(|_| reply.json())?, leader: Value::Null };
+        let mut state =
+            MemberStatus { health: json::parse(&reply.body).or_else(|_| reply.json())?, leader: Value::Null };
         self.rate_limited_at.take_if(|at| at.elapsed() > REFUSED_INTERVAL);
         if !state.health.sealed && self.rate_limited_at.is_none() {
             let leader = self.channel.get("/v1/sys/leader", TIMEOUT).await?;
@@ -63,8 +64,8 @@ impl Member {
 
     /// Reads the member's state. If the only endpoint is sealed, reconnects in case it is a load
     /// balancer with unsealed members.
-    async fn ask(&mut self) -> Result<(OwnState, Reply), SourceError> {
-        let (mut state, mut reply) = self.ask_once().await?;
+    async fn read_state(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
+        let (mut state, mut reply) = self.read_state_once().await?;
         let list = lock(&self.cluster.list).clone();
         if state.health.sealed
             && self.cluster.options.addresses == [self.address.as_str()]
@@ -72,7 +73,7 @@ impl Member {
         {
             for _ in 0..RECONNECTS {
                 self.channel.disconnect();
-                (state, reply) = self.ask_once().await?;
+                (state, reply) = self.read_state_once().await?;
                 if !state.health.sealed {
                     break;
                 }
@@ -85,21 +86,21 @@ impl Member {
     /// active member.
     async fn find_list(cluster: &Arc<Cluster>) {
         let mut members: Vec<_> = cluster.options.addresses.iter().map(|address| Self::new(cluster, address)).collect();
-        let replies = join_all(members.iter_mut().map(Self::ask)).await;
+        let replies = join_all(members.iter_mut().map(Self::read_state)).await;
         let unsealed = || {
             replies
                 .iter()
                 .enumerate()
-                .filter_map(|(place, reply)| Some((place, &reply.as_ref().ok()?.0)))
+                .filter_map(|(position, reply)| Some((position, &reply.as_ref().ok()?.0)))
                 .filter(|(_, state)| !state.health.sealed)
         };
-        let support = |state: &OwnState| {
+        let support = |state: &MemberStatus| {
             unsealed().filter(|(_, other)| other.health.cluster_id == state.health.cluster_id).count()
         };
-        if let Some((place, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
+        if let Some((position, state)) = unsealed().max_by_key(|(_, state)| (support(state), state.is_active())) {
             // A load balancer may pass a call to a member that has just been sealed.
             for _ in 0..RECONNECTS {
-                cluster.read_list(&mut members[place].channel, state).await;
+                cluster.read_list(&mut members[position].channel, state).await;
                 if lock(&cluster.list)
                     .error
                     .as_ref()
@@ -110,19 +111,19 @@ impl Member {
             }
             let mut list = lock(&cluster.list);
             list.cluster_id.clone_from(&state.health.cluster_id);
-            let active = list.leader.clone().or_else(|| state.is_active().then(|| members[place].address.clone()));
+            let active = list.leader.clone().or_else(|| state.is_active().then(|| members[position].address.clone()));
             lock(&cluster.active).extend(active.map(|id| (list.cluster_id.clone(), (id, Instant::now()))));
         }
     }
 
     /// Returns the member that recently reported itself as active in the same cluster as `state`.
-    fn confirmed_active(&self, state: &OwnState) -> Option<String> {
+    fn confirmed_active(&self, state: &MemberStatus) -> Option<String> {
         let active = lock(&self.cluster.active);
         active.get(&state.health.cluster_id).filter(|(_, at)| at.elapsed() < CONFIRMED_FOR).map(|(id, _)| id.clone())
     }
 
     /// Builds a reading without a member list, using addresses as member IDs.
-    async fn read_unlisted(&self, state: &OwnState, error: Option<SourceError>) -> SourceReading {
+    async fn read_unlisted(&self, state: &MemberStatus, error: Option<SourceError>) -> SourceReading {
         let list = List::assumed(&self.cluster.options.addresses);
         let has_several = list.members.len() > 1;
         let mut named = None;
@@ -131,7 +132,7 @@ impl Member {
         }
         let named = named.or_else(|| state.leader_cluster_address().filter(|_| !has_several));
         let has_forwarding_failed = error.as_ref().is_some_and(|error| !error.is_lasting);
-        let why = error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.why);
+        let message = error.map_or_else(|| "only an active member can list the members".to_owned(), |error| error.why);
         let mut reading = state.reading(&self.address, named, self.confirmed_active(state));
         // With one endpoint, a standby's heartbeat is all that is known about the active member.
         if let Some(position) = reading.position.as_mut().filter(|_| !has_several)
@@ -143,7 +144,11 @@ impl Member {
                 .insert(active, if has_forwarding_failed { PeerContact::Pending } else { PeerContact::Within(age_us) });
         }
         SourceReading {
-            warning: Some(if has_several { format!("assuming that the endpoints are all voters; {why}") } else { why }),
+            warning: Some(if has_several {
+                format!("assuming that the endpoints are all voters; {message}")
+            } else {
+                message
+            }),
             members: has_several.then_some(list.members),
             ..reading
         }
@@ -151,7 +156,7 @@ impl Member {
 
     async fn read_listed(
         &self,
-        state: &OwnState,
+        state: &MemberStatus,
         own_id: Option<String>,
         mut list: List,
     ) -> Result<SourceReading, SourceError> {
@@ -207,9 +212,11 @@ impl Member {
     async fn read(&mut self) -> Result<SourceReading, SourceError> {
         let cluster = Arc::clone(&self.cluster);
         // Run both calls concurrently, because each may wait for a frozen member.
-        let ((), asked) =
-            tokio::join!(async { *cluster.first_attempt.get_or_init(|| Self::find_list(&cluster)).await }, self.ask());
-        let (state, reply) = asked?;
+        let ((), result) = tokio::join!(
+            async { *cluster.first_attempt.get_or_init(|| Self::find_list(&cluster)).await },
+            self.read_state()
+        );
+        let (state, reply) = result?;
         state.check()?;
         let cluster_id = state.health.cluster_id.as_ref();
         if lock(&cluster.list).cluster_id.as_ref().zip(cluster_id).is_some_and(|(ours, its)| ours != its) {

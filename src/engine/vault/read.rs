@@ -28,7 +28,7 @@ pub(super) struct VaultHealth {
 }
 
 /// The state that a member reports about itself.
-pub(super) struct OwnState {
+pub(super) struct MemberStatus {
     pub(super) health: VaultHealth,
     /// The reply of `/v1/sys/leader`. It is null for a sealed member, and under a rate limit.
     pub(super) leader: Value,
@@ -42,7 +42,7 @@ fn authority(url: &Value) -> Option<String> {
     candidates.into_iter().find(|address| address::check(address, Purpose::Connect).is_ok())
 }
 
-impl OwnState {
+impl MemberStatus {
     pub(super) const fn is_active(&self) -> bool {
         !self.health.sealed && !self.health.standby
     }
@@ -76,9 +76,9 @@ impl OwnState {
     /// none, so call this only if the member list is unavailable.
     pub(super) fn check_index(&self) -> Result<(), SourceError> {
         if self.leader["ha_enabled"] == true && self.leader["raft_committed_index"].is_null() {
-            let why = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
+            let message = "it does not use integrated storage (Raft). If it has `ha_storage \"raft\"`, pass a token \
                        that can read the member list";
-            return Err(SourceError::reported(Cause::NoRaft, why).lasting());
+            return Err(SourceError::reported(Cause::NoRaft, message).lasting());
         }
         Ok(())
     }

@@ -79,7 +79,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
     let addresses = ["alpha", "beta", "gamma"].map(String::from).into();
     attach(AttachSpec { engine: Some(engine), ..AttachSpec::new(Arc::new(Tcp), addresses) })
         .await
-        .expect("it answers")
+        .expect("the server should respond")
         .0
 }
 
@@ -87,7 +87,7 @@ async fn view_when(session: &SessionHandle, holds: impl Fn(&ClusterView) -> bool
     session.status(TIMEOUT).await;
     let mut views = session.view.clone();
     let view = tokio::time::timeout(TIMEOUT, views.wait_for(|view| holds(view))).await;
-    Arc::clone(&view.expect("it comes about").expect("the session lasts"))
+    Arc::clone(&view.expect("the view should appear in time").expect("the session should stay open"))
 }
 
 fn is_healthy(view: &ClusterView) -> bool {
@@ -95,13 +95,13 @@ fn is_healthy(view: &ClusterView) -> bool {
 }
 
 fn document(view: &ClusterView) -> Value {
-    serde_json::to_value(StatusDocument::of(view)).expect("it is JSON")
+    serde_json::to_value(StatusDocument::of(view)).expect("the JSON should be valid")
 }
 
 /// Checks every report and pane for a three-member cluster with a leader. Returns their combined
 /// text.
 fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
-    let leader = view.leader().expect("one leads");
+    let leader = view.leader().expect("there should be a leader");
     let status = document(view);
     let name = leader.id.to_string();
     assert_eq!((&status["cluster"]["leader"], &status["cluster"]["members"]), (&json!(name), &json!(3)));
@@ -113,7 +113,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     let general = [Topic::Writes, Topic::Reads, Topic::Refusals, Topic::Elections, Topic::Failures, Topic::Outage];
     let specific = [Topic::Node(Target::Node(other)), Topic::Link { from: node, to: other }, Topic::Entry(Index(1))];
     for topic in general.into_iter().chain(specific) {
-        let why = serde_json::to_value(WhyDocument::of(view, topic)).expect("it is JSON");
+        let why = serde_json::to_value(WhyDocument::of(view, topic)).expect("the JSON should be valid");
         assert!(why["text"].as_str().is_some_and(|text| !text.is_empty()), "{topic}: {why}");
         shown += &why.to_string();
     }
@@ -124,10 +124,10 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
     let mut recorder = SessionRecorder::new(1 << 20);
     recorder.record(0, Record::View(Box::new(view.clone())));
     let mut file = Vec::new();
-    recorder.recording().write_to(&mut file).expect("it is memory");
-    let read = Recording::read("file".as_ref(), &file).expect("it is whole").recording.blocks[0]
+    recorder.recording().write_to(&mut file).expect("writing to memory should succeed");
+    let read = Recording::read("file".as_ref(), &file).expect("the recording should be intact").recording.blocks[0]
         .records()
-        .expect("it is whole");
+        .expect("the recording should be intact");
     let Record::View(replayed) = &read[0].record else { panic!("a view was recorded") };
     let mut recorded = view.nodes.clone();
     for label in recorded.iter_mut().filter_map(|node| node.label.as_mut()) {
@@ -150,8 +150,8 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
 }
 
 #[tokio::test]
-async fn our_own_nodes_conform_and_their_verdict_needs_none_of_their_details() {
-    let (session, _guard) = native::start(Spec::new(3).real_time().in_memory()).expect("it starts");
+async fn native_nodes_conform_with_and_without_native_details() {
+    let (session, _guard) = native::start(Spec::new(3).real_time().in_memory()).expect("startup should succeed");
     let session = SessionHandle::take(session);
     let view = view_when(&session, is_healthy).await;
     conforms(&view, session.capabilities);
@@ -162,7 +162,7 @@ async fn our_own_nodes_conform_and_their_verdict_needs_none_of_their_details() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without_evidence() {
+async fn minimal_engine_is_healthy_only_when_commits_advance() {
     let step = Arc::new(AtomicU64::new(0));
     let session = SessionHandle::take(minimal(&step).await);
     let Capabilities { clients, admin, crash, links, arm, .. } = session.capabilities;
@@ -175,7 +175,7 @@ async fn an_engine_that_reports_almost_nothing_is_never_shown_as_healthy_without
     let view = view_when(&session, |_| true).await;
     assert!(
         matches!(insight::verdict(&view), Verdict::Unknown { .. }),
-        "a commit index that stands still may be a stall"
+        "a commit index that does not advance may be a stall"
     );
     let shown = conforms(&view, session.capabilities);
     assert!(!["writes work", "may fail"].iter().any(|words| shown.contains(words)), "{shown}");
@@ -207,7 +207,7 @@ async fn etcd_conforms() {
     let addresses = vec![etcd.address(0, CLIENT_PORT)];
     let engine = etcd::ENGINE.configure(EngineOptions { addresses: addresses.clone(), ..EngineOptions::default() });
     let spec = AttachSpec { engine: Some(engine), ..AttachSpec::new(Arc::new(Tcp), addresses) };
-    let session = SessionHandle::take(attach(spec).await.expect("it answers").0);
+    let session = SessionHandle::take(attach(spec).await.expect("the server should respond").0);
     let view = view_when(&session, is_healthy).await;
     let shown = conforms(&view, session.capabilities);
     assert!(shown.contains("1 more node may fail") && shown.contains("etcd reports indices"), "{shown}");
@@ -228,7 +228,7 @@ pub async fn servers_conform(servers: &crate::support::servers::Servers) {
         engine: Some(servers.engine.configure(options)),
         ..AttachSpec::new(Arc::new(Tcp), servers.addresses())
     };
-    let session = SessionHandle::take(attach(spec).await.expect("it answers").0);
+    let session = SessionHandle::take(attach(spec).await.expect("the server should respond").0);
     let shown = conforms(&*view_when(&session, is_healthy).await, session.capabilities);
     assert!(shown.contains("1 more node may fail"), "{shown}");
 }

@@ -11,7 +11,7 @@ fn guards_status(etcd: &Etcd) -> bool {
 
 #[test]
 #[ignore = "needs etcd"]
-fn client_certificates_work_and_their_mistakes_are_named() {
+fn client_certificates_work_and_tls_errors_are_explained() {
     let Some(etcd) = Etcd::new() else { return };
     let [ca, cert, key] = certificates(etcd.directory.path(), "etcd", (0..3).map(|member| etcd.host(member)).collect());
     let [other_ca, other_cert, other_key] = certificates(etcd.directory.path(), "other", vec![]);
@@ -51,13 +51,17 @@ fn client_certificates_work_and_their_mistakes_are_named() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_password_logs_in_once_and_reaches_no_output() {
+fn password_login_happens_once_and_is_never_printed() {
     let Some(etcd) = Etcd::start(&["--bcrypt-cost", "4"]) else { return };
     enable_auth(&etcd);
     let all = format!("{},{},{}", etcd.endpoint(0), etcd.address(1, CLIENT_PORT), etcd.address(2, CLIENT_PORT));
     let file = write_private(&etcd.directory.path().join("password"), "secret-of-root\n");
     let status = ["status", "--endpoints", &all, "--user", "root", "--password-file", &file];
-    let commit = || etcd.raft_status(etcd.leader().0).and_then(|status| status["commit"].as_u64()).expect("it answers");
+    let commit = || {
+        etcd.raft_status(etcd.leader().0)
+            .and_then(|status| status["commit"].as_u64())
+            .expect("the server should respond")
+    };
     until_ran(&status, |ran| ran.has(&["3 voters; 1 may fail"]) && !ran.has(&["Status is missing"]));
     let before = commit();
     let ran = run(&[&status[..], &["-o", "json"]].concat());
@@ -81,10 +85,10 @@ fn a_password_logs_in_once_and_reaches_no_output() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn the_gateway_is_not_needed_and_the_v2_api_turns_the_probe_off() {
+fn polling_needs_no_gateway_and_skips_health_check_with_v2_api() {
     let Some(etcd) = Etcd::start(&["--enable-grpc-gateway=false", "--enable-v2=true"]) else { return };
     etcd.until(0, &["check", "--expect", "3"], |ran| ran.code == 0);
-    let commit = || etcd.raft_status(etcd.leader().0).expect("it answers")["commit"].take();
+    let commit = || etcd.raft_status(etcd.leader().0).expect("the server should respond")["commit"].take();
     let before = commit();
     etcd.until(0, &["status"], |ran| ran.has(&["writes idle", "/health is missing", "adds a log entry"]));
     assert_eq!(commit(), before);

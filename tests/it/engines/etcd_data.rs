@@ -22,7 +22,7 @@ fn assert_c_is_never_trusted(cluster: &SecuredEtcd) {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_member_restored_from_an_older_snapshot_is_named_only_by_a_majority() {
+fn a_member_restored_from_old_snapshot_is_blamed_only_if_majority_agrees() {
     let Some(mut cluster) = SecuredEtcd::start(&[]) else { return };
     for (writes, file, contents) in [
         (["put a 1", "put b 1"], "old", "revision 3, 2 keys"),

@@ -24,7 +24,7 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     etcd.until(follower, CHECK, |ran| ran.code == 0 && ran.has(&["OK", "3/3 nodes"]));
-    let before = etcd.raft_status(leader).expect("it answers");
+    let before = etcd.raft_status(leader).expect("the server should respond");
     let leads = format!("{} leads term {}", Etcd::name(leader), before["term"]);
     etcd.until(follower, &["status"], |ran| ran.has(&[&leads, "writes idle", "3 voters; 1 may fail", "of a quota of"]));
     let status = etcd.until(follower, &["status", "-o", "json"], |ran| ran.code == 0).json();
@@ -36,7 +36,11 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
         (&before["id"], &before["commit"], &before["commit"])
     );
     assert!(other["log"].is_null() && other["messages"].is_null() && node["peers"][0]["in_flight_bytes"].is_null());
-    assert_eq!(etcd.raft_status(leader).expect("it answers")["commit"], before["commit"], "watching added entries");
+    assert_eq!(
+        etcd.raft_status(leader).expect("the server should respond")["commit"],
+        before["commit"],
+        "watching added entries"
+    );
 
     let name = Etcd::name(follower);
     etcd.until(leader, &["why", &name], |ran| ran.has(&[&name, "is up"]));
@@ -51,7 +55,7 @@ fn a_healthy_cluster_is_found_from_one_member_and_watching_writes_nothing() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn members_that_die_are_named_until_the_majority_is_lost() {
+fn killed_members_are_reported_before_and_after_quorum_loss() {
     let Some(mut etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     let dead = Etcd::name(follower);
@@ -82,7 +86,7 @@ fn members_that_die_are_named_until_the_majority_is_lost() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_frozen_leader_is_named_with_its_successor() {
+fn status_reports_frozen_leader_and_new_leader() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let (leader, follower) = etcd.leader();
     etcd.signal(leader, Signal::STOP);
@@ -93,7 +97,7 @@ fn a_frozen_leader_is_named_with_its_successor() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_cut_link_is_named_with_its_direction_although_nobody_writes() {
+fn cut_link_direction_is_reported_on_idle_cluster() {
     // With pre-vote, the leader stays when a link is healed.
     let Some(etcd) = Etcd::start(&["--pre-vote"]) else { return };
     let has_probe = etcd.version() >= vec![3, 5];
@@ -193,11 +197,11 @@ fn a_full_database_stalls_writes_although_all_indices_look_healthy() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn the_dashboard_shows_a_one_way_cut_and_its_recording_says_the_same() {
+fn dashboard_and_recording_show_one_way_cut() {
     let Some(etcd) = Etcd::start(&["--pre-vote", "--initial-cluster-token", "a-secret-flag"]) else { return };
     let (leader, follower) = etcd.leader();
     let path = etcd.directory.path().join("cut.rtd");
-    let file = path.to_str().expect("a plain path");
+    let file = path.to_str().expect("the path should be UTF-8");
     let mut terminal = Terminal::start(140, 40, &["attach", &etcd.endpoint(leader), "--record", file]);
     terminal.until_shown("1 more node may fail");
     etcd.cut(&[(follower, leader)]);
@@ -206,8 +210,9 @@ fn the_dashboard_shows_a_one_way_cut_and_its_recording_says_the_same() {
     terminal.close();
     assert!(terminal.end().success());
 
-    let recording = raft_tui::recording::Recording::open(&path).expect("it was saved").recording;
-    let records: Vec<_> = recording.blocks.iter().flat_map(|block| block.records().expect("it is whole")).collect();
+    let recording = raft_tui::recording::Recording::open(&path).expect("the file should have been saved").recording;
+    let records: Vec<_> =
+        recording.blocks.iter().flat_map(|block| block.records().expect("the recording should be intact")).collect();
     assert!(!format!("{records:?}").contains("a-secret-flag"));
     let replayed = run(&["replay", file, "--at", &format!("{}ms", recording.span_ms().1)]);
     assert!(replayed.has(&["writes idle", &link]), "{replayed:?}");

@@ -14,7 +14,7 @@ fn drill(name: &str, environment: &[(&str, &str)]) -> Option<Ran> {
 }
 
 #[test]
-fn without_etcd_it_says_how_to_get_it() {
+fn missing_etcd_prints_install_hint() {
     for program in ["/nonexistent/etcd", "/bin/true"] {
         let ran = run(&["--engine", "etcd", "--program", program]);
         assert!(ran.code == 64 && ran.has(&[program, "apt install etcd-server"]), "{ran:?}");
@@ -23,9 +23,9 @@ fn without_etcd_it_says_how_to_get_it() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
+fn dashboard_injects_faults_and_members_exit_with_console() {
     let Some(program) = program() else { return };
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("the temporary directory should be created");
     let program = program.display().to_string();
     let data = directory.path().display().to_string();
     let mut terminal =
@@ -44,14 +44,14 @@ fn keys_break_etcd_and_no_member_outlives_a_killed_console() {
         terminal.until(shown, |screen| screen.to_lowercase().contains(&shown.to_lowercase()));
     }
     assert_eq!(with_word(&data).len(), 3);
-    kill_process(Pid::from_raw(terminal.id().cast_signed()).expect("it runs"), Signal::KILL)
-        .expect("a process of our own");
+    kill_process(Pid::from_raw(terminal.id().cast_signed()).expect("the process should have an ID"), Signal::KILL)
+        .expect("the child should accept the signal");
     until("the members have ended", || with_word(&data).is_empty().then_some(()));
 }
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_cut_is_proved_by_the_counters_of_etcd() {
+fn drill_verifies_cut_with_etcd_counters() {
     let Some(ran) = drill("isolate-leader", &[]) else { return };
     assert!(
         ran.code == 0 && ran.has(&["no message arrived", "bytes", "linearizable", "scaled by 1.5"]),

@@ -50,7 +50,8 @@ async fn a_transfer_needs_access_and_arming_and_an_outdated_plan_stops() {
     assert!(leads(&etcd, leader));
 
     let options = EngineOptions { addresses: vec![etcd.address(0, CLIENT_PORT)], ..EngineOptions::default() };
-    let (mut operator, plan) = EtcdOperator::plan(options, &EtcdOperation::Defragment).await.expect("all are healthy");
+    let (mut operator, plan) =
+        EtcdOperator::plan(options, &EtcdOperation::Defragment).await.expect("planning should succeed");
     expect(&etcd, 0, &format!("{transfer} {ARMED}"), 0, &[]);
     assert!(leads(&etcd, follower));
     assert!(
@@ -64,7 +65,7 @@ async fn a_transfer_needs_access_and_arming_and_an_outdated_plan_stops() {
 
 #[test]
 #[ignore = "needs etcd and etcdctl"]
-fn a_dead_member_is_replaced_and_nothing_else_may_cost_the_majority() {
+fn dead_member_is_replaced_and_unsafe_operations_are_refused() {
     let Some(mut etcd) = start(&[]) else { return };
     let (leader, dead) = etcd.leader();
     etcd.kill(dead);
@@ -78,7 +79,7 @@ fn a_dead_member_is_replaced_and_nothing_else_may_cost_the_majority() {
     let replace = format!("ctl member replace {old} {new} {ARMED}");
     expect(&etcd, leader, &replace, 77, &["Before: 2 of 3", "After: 2 of 2", "add --yes"]);
     let replaced = expect(&etcd, leader, &format!("{replace} --yes"), 0, &[]);
-    etcd.join(&replaced.stdout.lines().last().expect("the flags").replace('\'', ""));
+    etcd.join(&replaced.stdout.lines().last().expect("the output should end with flags").replace('\'', ""));
     etcd.until(leader, &format!("ctl member promote cp-d {ARMED}").split(' ').collect::<Vec<_>>(), |ran| ran.code == 0);
     let list = etcdctl(&etcd, leader, "member list");
     assert!(list.has(&["cp-d"]) && !list.has(&[&old]) && list.stdout.matches("false").count() == 3, "{list:?}");
@@ -114,7 +115,7 @@ fn reclaim_ends_nospace_and_a_snapshot_can_be_restored() {
     assert_eq!(restored.code, 0, "{restored:?}");
 
     let plan = expect(&etcd, 0, "ctl reclaim --dry-run -o json", 0, &[]).json();
-    let confirm = format!("--confirm {}", plan["cluster"].as_str().expect("a name"));
+    let confirm = format!("--confirm {}", plan["cluster"].as_str().expect("the plan should name the cluster"));
     expect(&etcd, 0, &format!("ctl reclaim {ARMED} --yes"), 77, &[&confirm]);
     expect(&etcd, 0, &format!("ctl reclaim {ARMED} {confirm}"), 0, &["NOSPACE is cleared"]);
     for member in 0..3 {
@@ -132,13 +133,15 @@ fn a_damaged_snapshot_gives_an_error_or_values_but_no_panic() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let path = etcd.directory.path().join("backup.db");
     expect(&etcd, 0, &format!("snapshot save {} {ARMED}", path.display()), 0, &[]);
-    let file = File::options().read(true).write(true).open(&path).expect("it was saved");
-    assert_eq!(bolt::values(&file, "members").expect("it is intact").len(), 3);
+    let file = File::options().read(true).write(true).open(&path).expect("the file should have been saved");
+    assert_eq!(bolt::values(&file, "members").expect("the backup should parse").len(), 3);
     let mut errors = 0;
-    for (at, byte) in (0..).zip(fs::read(&path).expect("it was saved")).filter(|(at, _)| at % 4_096 < 1_024) {
-        file.write_all_at(&[!byte], at).expect("it is ours");
+    for (at, byte) in
+        (0..).zip(fs::read(&path).expect("the file should have been saved")).filter(|(at, _)| at % 4_096 < 1_024)
+    {
+        file.write_all_at(&[!byte], at).expect("the backup should be writable");
         errors += usize::from(bolt::values(&file, "members").is_err());
-        file.write_all_at(&[byte], at).expect("it is ours");
+        file.write_all_at(&[byte], at).expect("the backup should be writable");
     }
     assert!(errors > 0);
 }

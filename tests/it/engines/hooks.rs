@@ -15,13 +15,15 @@ fn holds(cluster: &Hooked, drill: &str, proof: &str) {
     assert!(!cluster.has_fault());
 }
 
-/// Starts a drill, and returns when its fault is in force.
+/// Starts a drill, and returns when its fault is active.
 fn begin(cluster: &Hooked, fault: &str, ttl: &str) -> Owned {
     let text = format!(
         "[drill]\nname = 'd'\nhypothesis = 'h'\n[[step]]\nfault = '{fault}'\nttl = '{ttl}'\nexpect = ['leaders == 1']"
     );
-    fs::write(cluster.0.path("d.toml"), text).expect("it is written");
-    let drill = Owned(cluster.console(&format!("drill run d.toml {ALLOWED} --report out")).spawn().expect("it starts"));
+    fs::write(cluster.0.path("d.toml"), text).expect("writing should succeed");
+    let drill = Owned(
+        cluster.console(&format!("drill run d.toml {ALLOWED} --report out")).spawn().expect("startup should succeed"),
+    );
     cluster.0.until("the fault", |_| cluster.has_fault());
     drill
 }
@@ -40,7 +42,8 @@ fn hooks_kill_the_leader_of_etcd_only_when_allowed() {
     }
     holds(&cluster, "kill-leader", "a new start time");
     let file = cluster.0.path("contexts.toml");
-    fs::write(&file, fs::read_to_string(&file).expect("it exists") + "\nproduction = true").expect("it is written");
+    fs::write(&file, fs::read_to_string(&file).expect("the file should exist") + "\nproduction = true")
+        .expect("writing should succeed");
     let ran = cluster.run(&format!("ctl member remove cp-1 {ALLOWED}"));
     assert!(ran.code == 77 && ran.has(&["in production", "add --confirm etcd-"]), "{ran:?}");
 }
@@ -53,7 +56,7 @@ fn a_killed_console_leaves_no_fault_but_a_journal_and_a_partial_report() {
         drop(begin(&cluster, fault, "4m"));
         cluster.0.until("the end of the fault", |_| !cluster.has_fault());
         cluster.until_healthy();
-        let report = fs::read_to_string(cluster.0.path("out/drill.json")).expect("there is a report");
+        let report = fs::read_to_string(cluster.0.path("out/drill.json")).expect("the report should exist");
         assert!(report.contains("\"aborted\"") && report.contains("has not finished"), "{report}");
         let next = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
         assert!(next.code == 77 && next.has(&["drill undo --context lan"]), "{next:?}");
@@ -73,8 +76,8 @@ fn shipped_drills_hold_with_hooks_on_both_engines() {
         }
         assert_eq!(cluster.run(&format!("drill run lose-majority {ALLOWED}")).code, 77);
         let file = cluster.0.path("contexts.toml");
-        fs::write(&file, fs::read_to_string(&file).expect("it exists").replace("'undo'", "'typo'"))
-            .expect("it is written");
+        fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("'undo'", "'typo'"))
+            .expect("writing should succeed");
         let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
         assert!(ran.code == 7 && ran.has(&["usage: raft-fault", "drill undo --context lan"]), "{ran:?}");
     }
@@ -85,11 +88,11 @@ fn shipped_drills_hold_with_hooks_on_both_engines() {
 fn a_hook_that_does_nothing_is_inconclusive_and_a_frozen_console_leaves_no_fault() {
     let Some(cluster) = Hooked::etcd() else { return };
     let file = cluster.0.path("contexts.toml");
-    fs::write(&file, fs::read_to_string(&file).expect("it exists").replace("./service", "true"))
-        .expect("it is written");
+    fs::write(&file, fs::read_to_string(&file).expect("the file should exist").replace("./service", "true"))
+        .expect("writing should succeed");
     let ran = cluster.run(&format!("drill run kill-follower {ALLOWED}"));
     assert!(ran.code == 7 && ran.has(&["was not reported down"]), "{ran:?}");
     let drill = begin(&cluster, "isolate follower", "10s");
-    kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("a process of our own");
+    kill_process(Pid::from_child(&drill.0), Signal::STOP).expect("the child should accept the signal");
     cluster.0.until("the end of the fault", |_| !cluster.has_fault());
 }

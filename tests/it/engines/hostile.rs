@@ -14,7 +14,7 @@ const VARS: &str = r#"{"cmdline": ["etcd", "--name=a\u001b[31m b"], "raft.status
 /// Runs `status` against a mock server that calls `answer` with the path of each request.
 fn status_of(answer: fn(&str, &mut TcpStream) -> std::io::Result<()>) -> Ran {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("it is bound");
+    let address = listener.local_addr().expect("the listener should have an address");
     let server = thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let mut request = [0; 1_024];
@@ -27,8 +27,10 @@ fn status_of(answer: fn(&str, &mut TcpStream) -> std::io::Result<()>) -> Ran {
         }
     });
     let ran = run(&["status", "--endpoints", &format!("etcd://{address}"), "--timeout", "20s"]);
-    TcpStream::connect(address).and_then(|mut stream| stream.write_all(b"end")).expect("it still listens");
-    server.join().expect("it does not panic");
+    TcpStream::connect(address)
+        .and_then(|mut stream| stream.write_all(b"end"))
+        .expect("the server should still listen");
+    server.join().expect("the server should not panic");
     ran
 }
 
@@ -47,7 +49,7 @@ macro_rules! member {
 }
 
 #[test]
-fn bad_replies_are_missing_sources() {
+fn bad_replies_are_reported_as_missing_sources() {
     let huge = member!(|stream| {
         reply(stream, 1 << 40, "")?;
         loop {

@@ -12,7 +12,7 @@ use crate::support::wait::retry;
 
 #[test]
 #[ignore = "needs nats-server"]
-fn a_shared_cause_is_named_once_and_a_leader_without_a_majority_is_not_believed() {
+fn check_reports_dead_server_once_and_detects_quorum_loss() {
     let Some(mut nats) = Servers::nats() else { return };
     servers_conform(&nats);
     nats.expect("status --group ORDERS/billing", 0, &["shop:ORDERS/billing", "synced to disk only every 2m"]);

@@ -17,11 +17,11 @@ fn policy(product: &str) -> &'static str {
         .split(&format!("```hcl\n# {product}\n"))
         .nth(1)
         .and_then(|rest| rest.split("```").next())
-        .expect("the guide has it")
+        .expect("the guide should contain the policy")
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().expect("a string").to_owned()
+    value.as_str().expect("the value should be a string").to_owned()
 }
 
 /// Checks that one address from the client's variable is enough, that writes are refused, and that
@@ -49,13 +49,13 @@ fn is_watched_safely(servers: &Servers) {
     terminal.until_shown("may fail");
     terminal.press("q");
     assert!(terminal.end().success());
-    let blocks = Recording::read(file.as_ref(), &std::fs::read(&file).expect("it is saved"))
-        .expect("it is whole")
+    let blocks = Recording::read(file.as_ref(), &std::fs::read(&file).expect("the file should have been saved"))
+        .expect("the recording should be intact")
         .recording
         .blocks;
     let mut stored: Vec<_> =
-        blocks.iter().map(|block| format!("{:?}", block.records().expect("it is whole"))).collect();
-    stored.push(std::fs::read_to_string(logs).expect("it logs"));
+        blocks.iter().map(|block| format!("{:?}", block.records().expect("the recording should be intact"))).collect();
+    stored.push(std::fs::read_to_string(logs).expect("the log should exist"));
     let stored = stored.concat();
     assert!(stored.contains(&servers.addresses()[0]));
     assert!(!stored.contains(&servers.token) && !stored.contains(&*home.join("0").to_string_lossy()));

@@ -3,7 +3,7 @@
 use crate::support::command::{run, run_with};
 
 #[test]
-fn settings_that_cannot_work_are_refused_with_what_to_write() {
+fn invalid_engine_settings_are_rejected_with_hint() {
     let cases: [(&[&str], i32, &str); 10] = [
         (&["--endpoints", "http://127.0.0.1:1"], 64, "use etcd://HOST:PORT or etcd+tls://HOST:PORT"),
         (&["--endpoints", "etcd://127.0.0.1:1,etcd+tls://127.0.0.1:2"], 64, "one scheme"),
@@ -24,10 +24,13 @@ fn settings_that_cannot_work_are_refused_with_what_to_write() {
 
 #[test]
 fn a_context_stores_the_settings_of_an_engine_and_of_a_preset() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = tempfile::tempdir().expect("the temporary directory should be created");
     let file = directory.path().join("contexts.toml");
     let context = |arguments: &[&str]| {
-        run_with(&[&["context"], arguments].concat(), &[("RAFT_TUI_CONFIG", file.to_str().expect("a plain path"))])
+        run_with(
+            &[&["context"], arguments].concat(),
+            &[("RAFT_TUI_CONFIG", file.to_str().expect("the path should be UTF-8"))],
+        )
     };
     assert_eq!(context(&["set", "k", "--preset", "k3s", "--election-timeout", "5s", "--no-discover"]).code, 0);
     assert_eq!(context(&["set", "k", "--metrics-port", "2381"]).code, 0);

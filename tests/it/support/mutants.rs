@@ -51,6 +51,8 @@ pub const DETECTED_BY_UNIT_TESTS: &[(&str, &str)] = &[
     // A directory is not synced after a file is renamed.
     ("skip_dir_sync", "storage::tests::crash_points::term_and_vote_update_is_atomic_across_crashes"),
     ("skip_dir_sync", "storage::tests::crash_points::snapshot_write_is_atomic_across_crashes"),
+    // Text from a node reaches the terminal unsanitized.
+    ("unsanitized_text", "cli::tests::status::status_table_fits_80_columns_and_matches_golden_files"),
 ];
 
 /// Mutants, each with an integration test that must fail under it.
@@ -71,11 +73,6 @@ pub const DETECTED_BY_INTEGRATION_TESTS: &[(&str, &str)] = &[
     ("skip_byte_flip", "processes::injectors::drill_verifies_flipped_byte"),
     // An overload is reported as active, but is not injected.
     ("skip_overload", "processes::injectors::drill_verifies_overload"),
-    // Text from a node reaches the terminal unsanitized.
-    (
-        "unsanitized_text",
-        "threads::headless_status::the_table_of_a_status_fits_80_columns_and_names_who_is_not_reached",
-    ),
 ];
 
 /// Activates the mutant that the environment names, if any.

@@ -23,14 +23,14 @@ use crate::support::wait::retry_async;
 
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
-    let (mut session, guard) = native::start(spec).expect("the cluster starts");
+    let (mut session, guard) = native::start(spec).expect("the cluster should start");
     let leads = Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 };
     assert!(session.ask(leads).await.is_some_and(|answer| answer.is_good()));
     (session, guard)
 }
 
 fn load_arguments(line: &[&str]) -> LoadArguments {
-    match Arguments::try_parse_from(["raft-tui", "load"].iter().chain(line)).expect("it is valid").command {
+    match Arguments::try_parse_from(["raft-tui", "load"].iter().chain(line)).expect("the input should parse").command {
         Some(Command::Headless(Headless::Load(arguments))) => arguments,
         other => panic!("{other:?}"),
     }
@@ -57,7 +57,7 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
     let mut err = Vec::new();
     let (session, guard) = ledger().await;
     let arguments = SubmitArguments { command: vec!["-30".into()], ..SubmitArguments::default() };
-    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
+    let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
     assert_eq!(
         (exit, String::from_utf8_lossy(&out).as_ref()),
         (Exit::Fine, "\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\n")
@@ -66,15 +66,18 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
 
     let (session, guard) = ledger().await;
     let arguments = SubmitArguments { command: vec!["SET a 1".into()], ..SubmitArguments::default() };
-    let error = submit::submit(session, &arguments, &mut out, &mut err).await.expect_err("it is no amount");
+    let error =
+        submit::submit(session, &arguments, &mut out, &mut err).await.expect_err("the ledger should reject SET");
     assert_eq!(error.to_string(), "an amount is a whole number");
     guard.ended().await;
 
     let (session, guard) = ledger().await;
     let arguments = CtlArguments { operation: vec!["submit".into(), "70".into()], ..CtlArguments::default() };
-    let script = Script::read(&arguments).expect("some machine understands it");
+    let script = Script::read(&arguments).expect("the script should parse");
     out.clear();
-    let exit = ctl::run(session, &arguments, &script, &mut out, &mut err, &End::never()).await.expect("it is written");
+    let exit = ctl::run(session, &arguments, &script, &mut out, &mut err, &End::never())
+        .await
+        .expect("the command should run");
     assert_eq!(exit, Exit::Fine);
     assert!(String::from_utf8_lossy(&out).starts_with("= submit 70: "), "{out:?}");
     guard.ended().await;
@@ -83,34 +86,36 @@ async fn submit_and_ctl_parse_the_commands_of_the_clusters_machine() {
 /// An attached console knows only the name of the cluster's state machine.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attached_console_submits_the_commands_of_any_machine() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let node = Served::start(folder.path().join("n1"), Ledger::default).await;
+    let dir = tempfile::tempdir().expect("the temporary directory should be created");
+    let node = Served::start(dir.path().join("n1"), Ledger::default).await;
     let session = || attach(AttachSpec::new(Arc::new(Tcp), vec![node.control.clone()]));
     let mut out = Vec::new();
     let mut err = Vec::new();
     for (command, said) in [("-30", "\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\n"), ("lots", "")] {
-        let (session, guard) = session().await.expect("it answers");
+        let (session, guard) = session().await.expect("the server should respond");
         let arguments = SubmitArguments { command: vec![command.into()], ..SubmitArguments::default() };
         out.clear();
-        let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("it is written");
+        let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
         assert_eq!((exit == Exit::Fine, String::from_utf8_lossy(&out).as_ref()), (!said.is_empty(), said));
         guard.ended().await;
     }
     assert_eq!(String::from_utf8_lossy(&err), "failed without any effect: an amount is a whole number\n");
 
-    assert_load_succeeds(async || session().await.expect("it answers")).await;
+    assert_load_succeeds(async || session().await.expect("the server should respond")).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options() {
+async fn load_supports_custom_machine_and_rejects_key_value_options() {
     let mut out = Vec::new();
     let mut err = Vec::new();
     assert_load_succeeds(ledger).await;
 
     let (session, guard) = ledger().await;
     let arguments = load_arguments(&["--mix", "get=1", "--duration", "100ms"]);
-    let error = load::run(session, &arguments, &mut out, &mut err, &End::never()).await.expect_err("no such thing");
+    let error = load::run(session, &arguments, &mut out, &mut err, &End::never())
+        .await
+        .expect_err("the custom machine should be rejected");
     assert!(error.to_string().contains("this cluster runs the state machine `ledger`"), "{error}");
     guard.ended().await;
 
@@ -118,6 +123,6 @@ async fn a_load_sends_what_the_machine_generates_and_refuses_the_stores_options(
     // With empty input, `client` could exit before it checks the state machine.
     let line = std::io::Cursor::new(br#"{"op":1,"f":"get","k":"x"}"#.to_vec());
     let error = client::run(ready(Ok(session)), &ClientArguments::default(), line, &mut out, &End::never()).await;
-    assert!(error.expect_err("no such thing").to_string().contains("use `submit`"));
-    tokio::time::timeout(Duration::from_secs(30), guard.ended()).await.expect("it ends");
+    assert!(error.expect_err("the custom machine should be rejected").to_string().contains("use `submit`"));
+    tokio::time::timeout(Duration::from_secs(30), guard.ended()).await.expect("shutdown should complete");
 }

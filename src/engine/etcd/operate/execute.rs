@@ -14,9 +14,9 @@ use crate::util::durable::{self, NewFile};
 use crate::util::text::shell_word;
 use crate::util::units::size;
 
-const CALL_WITHIN: Duration = Duration::from_secs(15);
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for compaction and defragmentation, which are slow on large databases.
-const REWRITE_WITHIN: Duration = Duration::from_mins(15);
+const REWRITE_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// The `action` and `alarm` values of an `AlarmRequest` that clears NOSPACE.
 const DEACTIVATE: i32 = 2;
@@ -27,19 +27,19 @@ impl Step {
         let receiver = self.receiver(survey)?;
         let name = &receiver.name;
         let api = receiver.api.as_ref().ok_or_else(|| EtcdError::Unreachable(format!("{name} is not responding")))?;
-        let about = async |method, id: u64, result| {
-            api.call::<()>(method, &MemberId { id }, CALL_WITHIN).await?;
+        let call_for_member = async |method, id: u64, result| {
+            api.call::<()>(method, &MemberId { id }, CALL_TIMEOUT).await?;
             survey.member(id).map(|member| format!("{} {result}", member.name))
         };
         let text = match self {
-            Self::MoveLeader(id) => about("Maintenance/MoveLeader", *id, "leads").await?,
-            Self::Promote(id) => about("Cluster/MemberPromote", *id, "is a voter").await?,
-            Self::Remove(id) => about("Cluster/MemberRemove", *id, "is removed").await?,
+            Self::MoveLeader(id) => call_for_member("Maintenance/MoveLeader", *id, "leads").await?,
+            Self::Promote(id) => call_for_member("Cluster/MemberPromote", *id, "is a voter").await?,
+            Self::Remove(id) => call_for_member("Cluster/MemberRemove", *id, "is removed").await?,
             Self::AddLearner { name, peer_url } => add_learner(api, survey, name, peer_url).await?,
             Self::Compact { revision } => compact(survey, *revision).await?,
             Self::Defragment(_) => {
-                api.call::<()>("Maintenance/Defragment", &(), REWRITE_WITHIN).await?;
-                let after: StatusResponse = api.call(STATUS, &(), CALL_WITHIN).await?;
+                api.call::<()>("Maintenance/Defragment", &(), REWRITE_TIMEOUT).await?;
+                let after: StatusResponse = api.call(STATUS, &(), CALL_TIMEOUT).await?;
                 format!(
                     "{name} went from {} to {}",
                     size(receiver.status.db_size.unsigned_abs()),
@@ -78,7 +78,7 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
     api.call::<()>(
         "Cluster/MemberAdd",
         &MemberAddRequest { peer_urls: vec![peer_url.to_owned()], is_learner: true },
-        CALL_WITHIN,
+        CALL_TIMEOUT,
     )
     .await?;
     let others =
@@ -97,7 +97,7 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
 /// voter. A repeated call fails, but only after that voter's compaction has finished.
 async fn compact(survey: &Survey, revision: i64) -> Result<String, EtcdError> {
     for api in survey.voters().filter_map(|member| member.api.as_ref()) {
-        match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_WITHIN).await {
+        match api.call::<()>("KV/Compact", &CompactionRequest { revision, physical: true }, REWRITE_TIMEOUT).await {
             Err(error) if !error.why.contains("has been compacted") => return Err(error.into()),
             _ => {}
         }
@@ -120,13 +120,13 @@ async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
             )));
         }
     }
-    let AlarmResponse { mut alarms } = api.call("Maintenance/Alarm", &AlarmRequest::default(), CALL_WITHIN).await?;
+    let AlarmResponse { mut alarms } = api.call("Maintenance/Alarm", &AlarmRequest::default(), CALL_TIMEOUT).await?;
     alarms.retain(|raised| raised.alarm == NOSPACE);
     for raised in &alarms {
         api.call::<()>(
             "Maintenance/Alarm",
             &AlarmRequest { action: DEACTIVATE, member_id: raised.member_id, alarm: NOSPACE },
-            CALL_WITHIN,
+            CALL_TIMEOUT,
         )
         .await?;
     }

@@ -48,15 +48,15 @@ pub struct EtcdPlan {
     pub risk: Option<&'static str>,
 }
 
-fn refuse_if(is_refused: bool, why: impl FnOnce() -> String) -> Result<(), EtcdError> {
-    if is_refused { Err(EtcdError::Refused(why())) } else { Ok(()) }
+fn refuse_if(is_refused: bool, message: impl FnOnce() -> String) -> Result<(), EtcdError> {
+    if is_refused { Err(EtcdError::Refused(message())) } else { Ok(()) }
 }
 
 fn healthy_follower(survey: &Survey) -> Result<u64, EtcdError> {
     let follower = survey.members.iter().filter(|member| member.is_healthy_voter() && !survey.is_leader(member));
     follower.min_by_key(|member| !survey.verified.contains(&member.id)).map(|member| member.id).ok_or_else(|| {
-        let why = [vec!["no other voter is healthy enough to lead".to_owned()], survey.problems()].concat();
-        EtcdError::Refused(why.join("; "))
+        let message = [vec!["no other voter is healthy enough to lead".to_owned()], survey.problems()].concat();
+        EtcdError::Refused(message.join("; "))
     })
 }
 
@@ -168,12 +168,12 @@ fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
 
 impl EtcdPlan {
     pub(super) fn new(operation: &EtcdOperation, survey: &Survey) -> Result<Self, EtcdError> {
-        let mut then = survey.clone();
+        let mut projected = survey.clone();
         let mut planned = Vec::new();
         for step in steps(operation, survey)? {
-            let after = step.after(&then)?;
-            planned.push(step.describe(&then)?);
-            then = after;
+            let after = step.after(&projected)?;
+            planned.push(step.describe(&projected)?);
+            projected = after;
         }
         let before = survey.majority();
         let notes = notes(operation, survey);
@@ -188,7 +188,14 @@ impl EtcdPlan {
             }
             _ => None,
         };
-        Ok(Self { cluster: survey.cluster_name.clone(), steps: planned, before, after: then.majority(), notes, risk })
+        Ok(Self {
+            cluster: survey.cluster_name.clone(),
+            steps: planned,
+            before,
+            after: projected.majority(),
+            notes,
+            risk,
+        })
     }
 }
 
@@ -218,7 +225,7 @@ impl Step {
 
     /// Returns the expected cluster state after this step. Fails if the step is unsafe.
     pub(super) fn after(&self, survey: &Survey) -> Result<Survey, EtcdError> {
-        let mut then = survey.clone();
+        let mut projected = survey.clone();
         if let Self::SaveSnapshot { from, file, replaces } = self {
             let source = survey.member(*from)?;
             if !can_be_saved(source) {
@@ -227,7 +234,7 @@ impl Step {
             refuse_if(!replaces && file.exists(), || {
                 format!("{} exists: choose another name, or add --force", file.display())
             })?;
-            return Ok(then);
+            return Ok(projected);
         }
         survey.leader()?;
         let all_healthy = || survey.voters().try_for_each(Surveyed::require_healthy);
@@ -237,7 +244,7 @@ impl Step {
                 let target = survey.member(*id)?;
                 target.require_healthy()?;
                 refuse_if(target.is_learner, || format!("{} is a learner: promote it first", target.name))?;
-                then.leadership = survey.leadership.map(|(_, term)| (*id, term + 1));
+                projected.leadership = survey.leadership.map(|(_, term)| (*id, term + 1));
             }
             Self::AddLearner { name, peer_url } => {
                 all_healthy()?;
@@ -247,19 +254,20 @@ impl Step {
                     })?;
                     refuse_if(it.is_learner, || format!("{} is still a learner: promote or remove it first", it.name))?;
                 }
-                then.members
+                projected
+                    .members
                     .push(Surveyed::absent(&Member { id: NEW, is_learner: true, ..Member::default() }, String::new()));
             }
             Self::Promote(id) => {
                 survey.member(*id)?.require_healthy()?;
-                then.members.iter_mut().for_each(|member| member.is_learner &= member.id != *id);
+                projected.members.iter_mut().for_each(|member| member.is_learner &= member.id != *id);
             }
             Self::Remove(id) => {
                 // Never remove a healthy voter while another voter's data may be damaged.
                 if survey.member(*id)?.is_healthy_voter() {
                     survey.voters().filter(|it| it.has_suspect_data()).try_for_each(Surveyed::require_healthy)?;
                 }
-                then.members.retain(|member| member.id != *id);
+                projected.members.retain(|member| member.id != *id);
             }
             Self::Compact { .. } | Self::Defragment(_) | Self::ClearAlarms => {
                 maintained(survey).try_for_each(Surveyed::require_healthy)?;
@@ -270,11 +278,13 @@ impl Step {
             }
             Self::SaveSnapshot { .. } | Self::CheckStoredMembers(_) => all_healthy()?,
         }
-        let majority = then.majority();
+        let majority = projected.majority();
         refuse_if(majority.healthy < majority.needed, || {
-            [vec![format!("this would lose the majority, leaving {majority}")], then.problems()].concat().join("; ")
+            [vec![format!("this would lose the majority, leaving {majority}")], projected.problems()]
+                .concat()
+                .join("; ")
         })
-        .map(|()| then)
+        .map(|()| projected)
     }
 
     fn describe(self, survey: &Survey) -> Result<PlannedStep, EtcdError> {

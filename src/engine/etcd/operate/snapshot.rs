@@ -16,7 +16,7 @@ use crate::engine::etcd::messages::SnapshotResponse;
 pub use crate::engine::plan::BackupContents;
 
 /// The timeout for each chunk of the snapshot stream.
-const PIECE_WITHIN: Duration = Duration::from_secs(30);
+const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Checksum {
     hash: Context,
@@ -51,7 +51,7 @@ pub(super) async fn download(api: &Api, file: &mut impl Write) -> Result<u64, Et
         checksum.update(&piece);
         file.write_all(&piece).map_err(|error: io::Error| format!("cannot write the snapshot: {error}"))
     };
-    api.stream("Maintenance/Snapshot", PIECE_WITHIN, each).await?;
+    api.stream("Maintenance/Snapshot", PIECE_TIMEOUT, each).await?;
     checksum
         .verify()
         .ok_or_else(|| EtcdError::Failed("the snapshot does not match its checksum, and was discarded".into()))

@@ -48,7 +48,7 @@ pub(super) struct Surveyed {
     pub(super) status: StatusResponse,
     pub(super) revision: Option<RevisionSample>,
     /// The member list that this member reports. It is read only from healthy voters.
-    own_list: Vec<Member>,
+    reported_members: Vec<Member>,
     pub(super) problem: Option<Problem>,
 }
 
@@ -65,7 +65,7 @@ pub(super) struct Survey {
 }
 
 impl Surveyed {
-    pub(super) fn absent(listed: &Member, why: String) -> Self {
+    pub(super) fn absent(listed: &Member, reason: String) -> Self {
         Self {
             id: listed.id,
             name: if listed.name.is_empty() { format!("{:x}", listed.id) } else { directory::word(&listed.name) },
@@ -74,29 +74,30 @@ impl Surveyed {
             api: None,
             status: StatusResponse::default(),
             revision: None,
-            own_list: Vec::new(),
-            problem: Some(Problem::Absent(why)),
+            reported_members: Vec::new(),
+            problem: Some(Problem::Absent(reason)),
         }
     }
 
-    async fn ask(listed: &Member, candidates: Result<Vec<Api>, String>) -> Self {
-        let mut why = candidates.as_ref().err().cloned();
+    async fn query(listed: &Member, candidates: Result<Vec<Api>, String>) -> Self {
+        let mut reason = candidates.as_ref().err().cloned();
         for api in candidates.into_iter().flatten() {
-            match Self::ask_at(listed, api).await {
+            match Self::query_at(listed, api).await {
                 Ok(member) => return member,
-                Err(error) => why = why.or(Some(error.why)),
+                Err(error) => reason = reason.or(Some(error.why)),
             }
         }
-        Self::absent(listed, why.unwrap_or_default())
+        Self::absent(listed, reason.unwrap_or_default())
     }
 
-    async fn ask_at(listed: &Member, api: Api) -> Result<Self, RequestError> {
+    async fn query_at(listed: &Member, api: Api) -> Result<Self, RequestError> {
         let status = || api.call::<StatusResponse>(STATUS, &(), READ_TIMEOUT);
         status().await?;
         let mut member =
             Self { problem: read(&api, listed.is_learner).await.err(), ..Self::absent(listed, String::new()) };
         if member.is_healthy_voter() {
-            member.own_list = api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT).await?.members;
+            member.reported_members =
+                api.call::<MemberListResponse>("Cluster/MemberList", &(), READ_TIMEOUT).await?.members;
         }
         let applied_before = status().await?.raft_applied_index;
         member.status = status().await?;
@@ -139,7 +140,7 @@ impl Survey {
     /// Queries the `listed` members, and starts over with the leader's member list if that differs.
     pub(super) async fn take(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
         let survey = Self::of(endpoints, listed, earlier).await;
-        match survey.leader().map(|leader| &leader.own_list) {
+        match survey.leader().map(|leader| &leader.reported_members) {
             Ok(current) if current.len() != listed.len() || current.iter().any(|it| !listed.contains(it)) => {
                 Self::of(endpoints, current, Some(&survey)).await
             }
@@ -148,13 +149,13 @@ impl Survey {
     }
 
     async fn of(endpoints: &Endpoints, listed: &[Member], earlier: Option<&Self>) -> Self {
-        let asked = listed.iter().map(|member| {
+        let queries = listed.iter().map(|member| {
             let known = earlier.and_then(|earlier| earlier.member(member.id).ok()?.api.clone());
-            Surveyed::ask(member, known.map_or_else(|| endpoints.candidates(member, listed), |api| Ok(vec![api])))
+            Surveyed::query(member, known.map_or_else(|| endpoints.candidates(member, listed), |api| Ok(vec![api])))
         });
         let mut survey = Self {
             cluster_name: track::cluster_name("etcd", endpoints.cluster_id.into()),
-            members: join_all(asked).await,
+            members: join_all(queries).await,
             leadership: None,
             differences: earlier.map(|it| it.differences.clone()).unwrap_or_default(),
             verified: earlier.map(|it| it.verified.clone()).unwrap_or_default(),
@@ -170,7 +171,7 @@ impl Survey {
         // A member started with --force-new-cluster keeps its cluster ID and member ID, so only its
         // member list reveals it.
         for member in self.members.iter_mut().filter(|it| it.is_healthy_voter()) {
-            if member.own_list.iter().filter(|it| voters.contains(&it.id)).count() < needed {
+            if member.reported_members.iter().filter(|it| voters.contains(&it.id)).count() < needed {
                 *member = Surveyed::absent(&member.listed, "it serves another cluster with the same id".into());
             }
         }
@@ -224,9 +225,9 @@ impl Survey {
 
     pub(super) fn leader(&self) -> Result<&Surveyed, EtcdError> {
         let Some((id, _)) = self.leadership else {
-            let why = Some(self.problems().join("; ")).filter(|problems| !problems.is_empty());
-            let why = why.as_deref().unwrap_or("an election may be in progress");
-            return Err(EtcdError::Refused(format!("found no healthy leader that a majority confirms ({why})")));
+            let reason = Some(self.problems().join("; ")).filter(|problems| !problems.is_empty());
+            let reason = reason.as_deref().unwrap_or("an election may be in progress");
+            return Err(EtcdError::Refused(format!("found no healthy leader that a majority confirms ({reason})")));
         };
         self.member(id)
     }

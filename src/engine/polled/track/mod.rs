@@ -22,7 +22,7 @@ const RATE_WINDOW_US: u64 = 2_000_000;
 
 /// The window and the sample interval for measuring database growth.
 const GROWTH_WINDOW_US: u64 = 3_600_000_000;
-const GROWTH_EVERY_US: u64 = 10_000_000;
+const GROWTH_INTERVAL_US: u64 = 10_000_000;
 
 /// A preferred source is skipped if its reading is this much older than the newest reading.
 const OUTDATED_US: u64 = 1_200_000;
@@ -87,7 +87,7 @@ impl Slot {
 /// The state of the connection to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contact {
-    /// The first calls are under way.
+    /// The first calls are in progress.
     Connecting,
     /// The member responds. The times are those of the call that returned its Raft state.
     Live {
@@ -290,7 +290,7 @@ impl Track {
         if let Some((bytes, _)) = reading.database {
             // After a defragmentation, earlier sizes say nothing about growth.
             history.sizes.retain(|(at_us, size)| *size <= bytes && at_us + GROWTH_WINDOW_US > now_us);
-            if history.sizes.back().is_none_or(|(at_us, _)| at_us + GROWTH_EVERY_US <= now_us) {
+            if history.sizes.back().is_none_or(|(at_us, _)| at_us + GROWTH_INTERVAL_US <= now_us) {
                 history.sizes.push_back((now_us, bytes));
             }
         }
@@ -354,7 +354,9 @@ impl Track {
         let recent = self.slots.iter().filter(|slot| Some(slot.ended_us) >= failing_us).filter_map(Slot::reading);
         match recent.filter_map(|reading| reading.if_silent.as_ref()).min_by_key(|(cause, _)| *cause == Cause::NotReady)
         {
-            Some((cause, why)) if error.failure == ConnectFailure::NoAnswer => SourceError::reported(*cause, text(why)),
+            Some((cause, message)) if error.failure == ConnectFailure::NoAnswer => {
+                SourceError::reported(*cause, text(message))
+            }
             Some(_) | None => SourceError { why: text(&error.why), ..error.clone() },
         }
     }

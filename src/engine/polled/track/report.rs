@@ -17,12 +17,12 @@ impl Track {
     /// Returns the member's identity and state, or `None` if the member is not responding.
     pub fn state(&self, now_us: u64, directory: &mut Directory) -> Option<(MemberIdentity, MemberState)> {
         let Contact::Live { ended_us, .. } = self.contact() else { return None };
-        let (own, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
-        if let Some(name) = self.first(|reading| reading.name.as_ref()).filter(|_| !directory.is_named(own)) {
-            directory.name(own, name, directory.has_name(name));
+        let (own_id, (_, position)) = self.history.member.as_ref().zip(self.history.position.as_ref())?;
+        if let Some(name) = self.first(|reading| reading.name.as_ref()).filter(|_| !directory.is_named(own_id)) {
+            directory.name(own_id, name, directory.has_name(name));
         }
-        let id = directory.id(own)?;
-        let known = self.known_members(own, position, directory);
+        let id = directory.id(own_id)?;
+        let known = self.known_members(own_id, position, directory);
         let member = |(native_id, location): &(&String, Option<Location>)| {
             Some(Member {
                 id: directory.id(native_id)?,
@@ -31,7 +31,7 @@ impl Track {
             })
         };
         let members: Vec<_> = known.iter().filter_map(member).collect();
-        let peers = known.iter().filter(|(peer, _)| *peer != own);
+        let peers = known.iter().filter(|(peer, _)| *peer != own_id);
         let traffic: Vec<_> =
             peers.filter_map(|(peer, _)| self.traffic(position, peer, directory.id(peer)?, now_us)).collect();
         let report = NodeReport {
@@ -135,7 +135,7 @@ impl Track {
     /// mentions.
     fn known_members<'a>(
         &'a self,
-        own: &'a String,
+        own_id: &'a String,
         position: &'a RaftPosition,
         directory: &Directory,
     ) -> Vec<(&'a String, Option<Location>)> {
@@ -143,7 +143,7 @@ impl Track {
         let mut known: Vec<_> =
             listed.iter().map(|member| &member.id).zip(directory.addresses.locate(listed)).collect();
         let followers = position.followers.iter().flatten().map(|follower| &follower.id);
-        for id in [own].into_iter().chain(&position.leader).chain(followers) {
+        for id in [own_id].into_iter().chain(&position.leader).chain(followers) {
             if !known.iter().any(|(listed, _)| *listed == id) {
                 known.push((id, None));
             }
@@ -193,18 +193,18 @@ impl Track {
         Some(followers)
     }
 
-    fn alarms(&self, own: NodeId, read_us: u64, directory: &mut Directory) -> Vec<Alarm> {
-        let of_peers = self.slots.iter().filter_map(Slot::reading).flat_map(|reading| &reading.peer_problems);
-        let of_peers: Vec<_> = of_peers
-            .filter_map(|(peer, cause, why)| {
-                Some(Alarm::of_kind(directory.id(peer)?, AlarmKind::Reported(*cause), text(why)))
+    fn alarms(&self, own_id: NodeId, read_us: u64, directory: &mut Directory) -> Vec<Alarm> {
+        let peer_alarms = self.slots.iter().filter_map(Slot::reading).flat_map(|reading| &reading.peer_problems);
+        let peer_alarms: Vec<_> = peer_alarms
+            .filter_map(|(peer, cause, message)| {
+                Some(Alarm::of_kind(directory.id(peer)?, AlarmKind::Reported(*cause), text(message)))
             })
             .collect();
         let raised = self.first(|reading| reading.alarms.as_ref()).into_iter().flatten();
         // Every member reports all alarms. Attribute each alarm to the affected member, so that
         // duplicates can be merged.
         let alarm = |it: &crate::engine::polled::reading::ClusterAlarm| {
-            let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own);
+            let node = it.member.as_ref().and_then(|member| directory.id(member)).unwrap_or(own_id);
             Alarm::of_kind(node, it.kind.clone(), text(&it.text))
         };
         let expiry = self.first(|reading| reading.certificate_warning.clone());
@@ -214,13 +214,13 @@ impl Track {
         });
         raised
             .map(alarm)
-            .chain(of_peers)
+            .chain(peer_alarms)
             .chain(
                 self.problems()
                     .chain(&stuck)
-                    .map(|(cause, why)| Alarm::of_kind(own, AlarmKind::Reported(*cause), text(why))),
+                    .map(|(cause, message)| Alarm::of_kind(own_id, AlarmKind::Reported(*cause), text(message))),
             )
-            .chain(expiry.map(|text| Alarm::of_kind(own, AlarmKind::CertificateExpiry, text)))
+            .chain(expiry.map(|text| Alarm::of_kind(own_id, AlarmKind::CertificateExpiry, text)))
             .collect()
     }
 
@@ -276,7 +276,7 @@ impl Track {
         let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
         let is_long = for_us > 2 * self.election_timeout_us();
         match slot.reading().and_then(|reading| reading.probe.as_ref()) {
-            Some(Err(why)) => is_long.then(|| ReadProbe::Failed { why: text(why) }),
+            Some(Err(message)) => is_long.then(|| ReadProbe::Failed { why: text(message) }),
             _ if is_long => Some(ReadProbe::Waiting { for_us }),
             Some(Ok(())) => Some(ReadProbe::Ok),
             None => None,

@@ -143,7 +143,7 @@ async fn recorded_situations_are_diagnosed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_learner_that_refuses_the_login_does_not_turn_it_off() {
+async fn login_still_succeeds_when_learner_refuses_it() {
     let members = Members { login: Some(std::sync::OnceLock::new()), ..Members::load("healthy") };
     let credentials = Some(Credentials { user: "root".into(), password: "secret".into(), password_file: None });
     let diagnosis = diagnose(&etcd::ENGINE, EngineOptions { credentials, ..members.options() }, 3).await;

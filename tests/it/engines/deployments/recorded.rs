@@ -96,7 +96,7 @@ fn vault_without_heartbeat_fields_still_shows_a_lost_majority() {
 }
 
 #[test]
-fn an_old_server_is_named_with_the_oldest_supported_version() {
+fn old_server_warning_names_minimum_version() {
     for (engine, field, oldest) in [
         ("nats", r#""version": ""#, "2.10.17"),
         ("vault", r#""version":""#, "1.19"),
@@ -119,7 +119,7 @@ fn servers_without_a_report_are_unknown_and_not_down() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recording_keeps_what_the_peers_confirmed() {
+async fn recording_preserves_liveness_reported_by_peers() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
     let session = SessionHandle::take(session);

@@ -132,7 +132,7 @@ impl Tape {
 
     async fn record(&self, key: String, path: &str, call: PendingCall<'_>) -> Result<Reply, SourceError> {
         let began_ms = self.now_ms();
-        let place = {
+        let position = {
             let mut calls = lock(&self.calls);
             let earlier = calls.entry(key.clone()).or_default();
             earlier.push(Call { began_ms, outcome: None });
@@ -140,7 +140,7 @@ impl Tape {
         };
         let result = call.await;
         let stored = result.as_ref().map(|reply| StoredReply::new(path, reply)).map_err(Clone::clone);
-        lock(&self.calls).entry(key).or_default()[place].outcome = Some((self.now_ms() - began_ms, stored));
+        lock(&self.calls).entry(key).or_default()[position].outcome = Some((self.now_ms() - began_ms, stored));
         result
     }
 
