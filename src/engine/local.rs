@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use tokio::net::TcpSocket;
 use tokio::task::JoinSet;
 
+use crate::engine::EngineOptions;
 use crate::engine::attach::{self, AttachSpec, ForeignEngine};
-use crate::engine::kind::EngineOptions;
 use crate::engine::relay::Relay;
 use crate::engine::supervisor::Supervisor;
 use crate::model::{Access, Can, Capabilities, EngineInfo, Hosting, NodeView, Pace, RunState};

@@ -16,6 +16,8 @@ pub mod polled;
 #[cfg(feature = "engines")]
 mod relay;
 mod supervisor;
+#[cfg(all(test, feature = "console"))]
+mod tests;
 
 pub use attach::{AttachSpec, ForeignEngine, attach};
 #[cfg(feature = "engines")]

@@ -15,7 +15,8 @@ use crate::model::Level;
 use crate::raft::NodeId;
 use tokio::io::BufReader;
 
-use crate::support::headless::{Shared, Typed, started};
+use super::streams::{ChannelInput, SharedOutput};
+use crate::support::headless::started;
 
 fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
@@ -27,8 +28,8 @@ async fn client_responses_match_golden_file() {
     let requests = std::fs::read_to_string(dir.join("session.jsonl")).expect("the file should exist");
     let expected = std::fs::read_to_string(dir.join("session.answers.jsonl")).unwrap_or_default();
     let (session, guard) = started(1, &["wait leader"]).await;
-    let (sender, typed) = Typed::new();
-    let mut out = Shared::default();
+    let (sender, typed) = ChannelInput::new();
+    let mut out = SharedOutput::default();
     let written = out.clone();
     let typing = async {
         // Send one request at a time, so that the order of the responses is deterministic.

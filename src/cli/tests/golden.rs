@@ -28,7 +28,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::sync::{mpsc, watch as latest};
 
 use super::status::troubled;
-use crate::support::headless::Shared;
+use super::streams::SharedOutput;
 use crate::support::views::{ALL, applied_answer, deaf, drill, half_heard, healthy, value_answer};
 
 /// Compares text with a golden file, or updates the file if `BLESS` is set.
@@ -152,7 +152,7 @@ fn load_json_matches_golden_files() {
 async fn watch_json_matches_golden_file() {
     let (session, mock_cluster) = mock_cluster(healthy(3));
     let (call, end) = End::new();
-    let mut out = Shared::default();
+    let mut out = SharedOutput::default();
     let written = out.clone();
     let lines = async |count: usize| {
         let reached = async {

@@ -6,4 +6,5 @@ mod plain;
 mod preferences;
 mod repeats;
 mod status;
+mod streams;
 mod telemetry;

@@ -18,7 +18,8 @@ use crate::model::{
 use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
 use crate::util::text::width;
 
-use crate::support::headless::{Shared, started};
+use super::streams::SharedOutput;
+use crate::support::headless::started;
 use crate::support::mutants;
 use crate::support::views::{change, deaf, healthy, leader};
 
@@ -283,7 +284,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let mut view = session.view.clone();
     let (call, end) = End::new();
     let old = view.borrow().leader().map(|leader| leader.id).expect("there should be a leader");
-    let mut out = Shared::default();
+    let mut out = SharedOutput::default();
     let written = out.clone();
     let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
     let driven = async {

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::engine::kind::{EngineKind, EngineOptions};
+use crate::engine::{EngineDescriptor, EngineOptions, consul, etcd, nomad, vault};
 use crate::insight::answer;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, EngineInfo, Reach, RunState, Topic};
 use crate::support::views::{change, healthy};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
-fn cluster(engine: Option<EngineKind>) -> ClusterView {
-    let info = engine.map_or_else(EngineInfo::native, |engine| engine.with(EngineOptions::default()).info);
+fn cluster(engine: Option<&'static EngineDescriptor>) -> ClusterView {
+    let info = engine.map_or_else(EngineInfo::native, |engine| engine.configure(EngineOptions::default()).info);
     ClusterView { engine: Arc::new(info), ..healthy(3) }
 }
 
@@ -30,10 +30,10 @@ fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
 fn removal_is_offered_only_if_port_is_closed_and_leader_lost_contact() {
     for (engine, command) in [
         (None, "member replace n1"),
-        (Some(EngineKind::Etcd), "member remove n1"),
-        (Some(EngineKind::Vault), "remove-peer n1"),
-        (Some(EngineKind::Nomad), "remove-peer -peer-id n1"),
-        (Some(EngineKind::Consul), "remove-peer -id n1"),
+        (Some(&etcd::ENGINE), "member remove n1"),
+        (Some(&vault::ENGINE), "remove-peer n1"),
+        (Some(&nomad::ENGINE), "remove-peer -peer-id n1"),
+        (Some(&consul::ENGINE), "remove-peer -id n1"),
     ] {
         for (failure, silent_ticks, is_offered) in [
             (ConnectFailure::Refused, 500, true),
@@ -54,9 +54,9 @@ fn removal_is_offered_only_if_port_is_closed_and_leader_lost_contact() {
 fn recovery_is_not_offered_while_a_majority_is_intact() {
     for (engine, command) in [
         (None, "raft-tui recover"),
-        (Some(EngineKind::Etcd), "--bump-revision 1000000000 --mark-compacted"),
-        (Some(EngineKind::Vault), "peers.json"),
-        (Some(EngineKind::Nomad), "peers.json"),
+        (Some(&etcd::ENGINE), "--bump-revision 1000000000 --mark-compacted"),
+        (Some(&vault::ENGINE), "peers.json"),
+        (Some(&nomad::ENGINE), "peers.json"),
     ] {
         let mut view = cluster(engine);
         change(&mut view.nodes[0], |report| {
@@ -74,7 +74,7 @@ fn recovery_is_not_offered_while_a_majority_is_intact() {
 
 #[test]
 fn defragmentation_is_offered_only_while_all_members_respond() {
-    let mut view = cluster(Some(EngineKind::Etcd));
+    let mut view = cluster(Some(&etcd::ENGINE));
     view.nodes[1].vitals.database =
         Some(DatabaseSize { bytes: 1 << 30, in_use_bytes: Some(1 << 20), quota_bytes: Some(2 << 30), growth: None });
     assert!(advice(&view).contains("defrag --command-timeout"));

@@ -339,6 +339,27 @@ fn what_shows_a_cluster_names_no_engine_and_no_wire_protocol() {
     );
 }
 
+/// Help text may mention engines: doc comments, `help.rs` and the `EXAMPLE` constants.
+#[test]
+fn cli_names_no_engine_outside_help_text() {
+    let mut violations = Vec::new();
+    for (name, text) in sources_without_tests() {
+        if !name.starts_with("cli/") || name == "cli/help.rs" {
+            continue;
+        }
+        let mut in_example = false;
+        for (number, line) in code(&text) {
+            in_example |= line.contains("EXAMPLE: &str =");
+            let lowercase = line.to_lowercase();
+            if !in_example && raft_tui::engine::ENGINES.iter().any(|engine| lowercase.contains(engine.scheme)) {
+                violations.push(format!("src/{name}:{number}: names an engine; use its `EngineDescriptor`"));
+            }
+            in_example &= !text.lines().nth(number - 1).is_some_and(|line| line.ends_with("\";"));
+        }
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+}
+
 /// What asks another clock than the launcher's.
 const OTHER_CLOCKS: &[&str] =
     &["Instant::now", ".elapsed()", "time::sleep", "time::timeout", "time::interval", "SystemTime"];

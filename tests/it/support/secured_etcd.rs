@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use raft_tui::engine::kind::{Credentials, EngineOptions};
 use raft_tui::engine::polled::tls::ClientTls;
+use raft_tui::engine::{Credentials, EngineOptions};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
 

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::api::Api;
 use super::messages::Member;
-use crate::engine::kind::EngineOptions;
+use crate::engine::EngineOptions;
 use crate::model::RefusalCode;
 use crate::model::exchange::{NodeReply, RequestError};
 use crate::raft::NodeId;

@@ -1,0 +1,55 @@
+//! Compiles and tests the example engine of `docs/internals/adding-an-engine.md`.
+
+mod toy;
+
+use std::sync::Arc;
+
+use super::polled::http::{Interceptor, PendingCall, Reply};
+use super::{EngineOptions, attach};
+use crate::insight;
+use crate::support::wait::until_async;
+
+const MEMBERS: [(&str, &str); 3] =
+    [("toy-a", "127.0.0.1:9001"), ("toy-b", "127.0.0.1:9002"), ("toy-c", "127.0.0.1:9003")];
+
+/// Responds like a healthy cluster, without opening any connection.
+struct MockServers;
+
+impl Interceptor for MockServers {
+    fn intercept<'a>(&'a self, address: &'a str, _: &'a str, _: PendingCall<'a>) -> PendingCall<'a> {
+        let (id, _) = MEMBERS.into_iter().find(|member| member.1 == address).expect("only members should be polled");
+        let state = serde_json::json!({
+            "id": id, "leader": "toy-a", "term": 2, "commit": 7, "last_index": 7, "last_term": 2, "members": MEMBERS,
+        });
+        Box::pin(std::future::ready(Ok(Reply { body: state.to_string().into(), ..Reply::default() })))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn example_engine_discovers_healthy_cluster_from_one_address() {
+    let options = EngineOptions {
+        addresses: vec![MEMBERS[1].1.to_owned()],
+        interceptor: Some(Arc::new(MockServers)),
+        ..EngineOptions::default()
+    };
+    let (session, _guard) = attach(toy::ENGINE.attach_spec(options)).await.expect("the mock should respond");
+    until_async("three healthy members", || {
+        let view = session.view.borrow();
+        insight::verdict(&view).is_good() && insight::up(&view) == Some(3)
+    })
+    .await;
+}
+
+#[test]
+fn guide_contains_current_example() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/internals/adding-an-engine.md");
+    let guide = std::fs::read_to_string(path).expect("the guide should exist");
+    let example = include_str!("toy.rs");
+    let (_, rest) = guide.split_once("```rust\n").expect("the guide should have a Rust block");
+    let (printed, _) = rest.split_once("```").expect("the block should end");
+    if std::env::var_os("BLESS").is_some() {
+        std::fs::write(path, guide.replace(printed, example)).expect("the guide should be writable");
+    } else {
+        assert_eq!(printed, example, "run with BLESS=1 to update the guide");
+    }
+}
