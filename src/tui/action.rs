@@ -1,39 +1,27 @@
-//! The one table of actions: what can be done, with which keys, and what it needs.
+//! The table of actions, with the keys and requirements of each.
 //!
-//! The help, the key hints and `docs/reference/keys.md` are printed from it, and keys are looked up in it.
-//!
-//! Kept true: within a context, and the one of all contexts, no key means two things (a test).
-//! Not here: what an action does (`update/`).
+//! Key lookup, the help, the key hints and `docs/reference/keys.md` all use this table. No key has
+//! two meanings in one context, including the global keys.
 
 use crate::model::{Access, Can, Capabilities, Operation, Pace, SessionMode, SimulationOperation, Target, policy};
 
-/// What a key means, by the mode in which it was pressed.
+/// An action that can be bound to a key, grouped by the mode that handles it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Global(GlobalAction),
-    /// When nothing is open.
     Browse(BrowseAction),
-    /// While a line is typed.
     Prompt(PromptAction),
-    /// In the partition editor.
     Partition(PartitionAction),
-    /// In the editor of the members.
     Members(MembersAction),
-    /// In the timeline.
     Timeline(TimelineAction),
-    /// Among the drills.
     Drills(DrillsAction),
-    /// While scenes are shown.
     Stage(StageAction),
-    /// While the past is shown, or a recording.
     Replay(ReplayAction),
-    /// In the help, and in the detail of something.
     Overlay(OverlayAction),
-    /// While the console asks something.
     Dialog(DialogAction),
 }
 
-/// Actions of every mode.
+/// Actions available in every mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GlobalAction {
     Interrupt,
@@ -44,7 +32,7 @@ pub enum GlobalAction {
     Suspend,
 }
 
-/// Actions when nothing is open.
+/// Actions on the main screen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrowseAction {
     Up,
@@ -61,7 +49,7 @@ pub enum BrowseAction {
     Open,
     Zoom,
     Follow,
-    /// Every event, or only milestones.
+    /// Toggles between all events and milestones only.
     AllEvents,
     NextEntry,
     Back,
@@ -116,7 +104,7 @@ pub enum BrowseAction {
     Quit,
 }
 
-/// Actions while a line is typed.
+/// Actions in the prompt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromptAction {
     Accept,
@@ -143,7 +131,7 @@ pub enum PartitionAction {
     Cancel,
 }
 
-/// Actions in the editor of the members.
+/// Actions in the members editor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table below says what each does")]
 pub enum MembersAction {
@@ -177,7 +165,7 @@ pub enum TimelineAction {
     Close,
 }
 
-/// Actions among the drills.
+/// Actions in the drills panel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table below says what each does")]
 pub enum DrillsAction {
@@ -189,7 +177,7 @@ pub enum DrillsAction {
     Back,
 }
 
-/// Actions while scenes are shown.
+/// Actions during a presentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table below says what each does")]
 pub enum StageAction {
@@ -200,7 +188,7 @@ pub enum StageAction {
     Leave,
 }
 
-/// Actions while the past is shown, or a recording.
+/// Actions while viewing history or a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table below says what each does")]
 pub enum ReplayAction {
@@ -218,7 +206,7 @@ pub enum ReplayAction {
     GoOn,
 }
 
-/// Actions in the help and in details.
+/// Actions in the help and in detail pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OverlayAction {
     Up,
@@ -229,7 +217,7 @@ pub enum OverlayAction {
     Close,
 }
 
-/// Actions while the console asks something.
+/// Actions in dialogs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DialogAction {
     Accept,
@@ -241,36 +229,27 @@ pub enum DialogAction {
     Pick,
 }
 
-/// Where keys are looked up.
+/// The scope in which a key binding applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Context {
     Everywhere,
-    /// When nothing is open.
     Browse,
-    /// While a line is typed.
     Prompt,
-    /// In the partition editor.
     Partition,
-    /// In the editor of the members.
     Members,
-    /// In the timeline.
     Timeline,
-    /// Among the drills.
     Drills,
-    /// While scenes are shown.
     Stage,
-    /// While the past is shown, or a recording.
     Replay,
-    /// In the help and in details.
     Overlay,
-    /// While the console asks, and one of a few answers is chosen.
+    /// A dialog that offers a fixed set of choices.
     Choice,
-    /// While the console asks, and something is typed.
+    /// A dialog with text fields.
     Form,
 }
 
 impl Context {
-    /// All, in the order of the documents.
+    /// All contexts, in the order of the key reference.
     pub const ALL: [Self; 12] = [
         Self::Browse,
         Self::Stage,
@@ -286,7 +265,7 @@ impl Context {
         Self::Everywhere,
     ];
 
-    /// Heading in the documents.
+    /// Returns the context's heading in the help and the key reference.
     #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
@@ -306,32 +285,25 @@ impl Context {
     }
 }
 
-/// What an action asks of the session.
+/// The session capability that an action requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requirement {
     Nothing,
     Read,
     Write,
     Crash,
-    /// To start nodes that do not run.
     Restart,
-    /// To freeze single nodes.
     Pause,
-    /// To change what links do.
     Links,
     Heal,
-    /// To stop the clock.
     Clock,
-    /// To change its pace.
     Pace,
-    /// To arm and disarm.
     Arm,
-    /// To do what only a simulated cluster can.
     Simulation,
 }
 
 impl Requirement {
-    /// An operation that stands for all that have this need.
+    /// Returns a representative operation, used to check this requirement against the policy.
     const fn operation(self) -> Option<Operation> {
         Some(match self {
             Self::Nothing | Self::Read => return None,
@@ -344,12 +316,12 @@ impl Requirement {
             Self::Clock => Operation::Stop,
             Self::Pace => Operation::Pace(Pace::REAL),
             Self::Arm => Operation::Disarm,
-            // Not `Step`: real clusters can step too, and the past cannot.
+            // `Step` would not do here: real clusters can step too, and a replay cannot.
             Self::Simulation => Operation::Simulation(SimulationOperation::Branch(None)),
         })
     }
 
-    /// Whether its keys are worth a place among the hints of a session with these capabilities.
+    /// Returns whether actions with this requirement appear in the key hints.
     #[must_use]
     pub const fn is_hinted(self, capabilities: Capabilities) -> bool {
         match self {
@@ -364,7 +336,7 @@ impl Requirement {
         }
     }
 
-    /// Whether a session with these capabilities has it, in this mode; if not, a short sentence says why.
+    /// Checks whether the session's capabilities and mode meet this requirement.
     #[must_use]
     pub fn met(self, capabilities: Capabilities, mode: &SessionMode) -> Can {
         match self.operation() {
@@ -376,7 +348,7 @@ impl Requirement {
     }
 }
 
-/// Whether a session with these capabilities may do an operation, in this mode; if not, a short sentence says why.
+/// Checks whether the session's capabilities and mode allow `operation`.
 #[must_use]
 pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Can {
     let needed = policy::of(operation).armed_for();
@@ -389,28 +361,26 @@ pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode
     }
 }
 
-/// A row of the table.
+/// An action with its default keys and its description.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// The action that the keys start.
     pub action: Action,
-    /// Unique name, as in documentation and tests.
+    /// The action's unique name, used in the documentation and the settings file.
     pub name: &'static str,
-    /// Keys; two words are pressed one after the other.
+    /// The default keys. Two keys separated by a space form a sequence.
     pub keys: &'static [&'static str],
-    /// How the keys are shown.
+    /// The keys as displayed in the help and the hints.
     pub shown: &'static str,
-    /// What it does, for people.
+    /// The description shown in the help.
     pub help: &'static str,
-    /// What it asks of the session.
+    /// The session capability that the action requires.
     pub need: Requirement,
-    /// The context in which the keys are looked up.
     pub context: Context,
-    /// One word for the line of key hints, if it is there.
+    /// The label in the key hints, or `None` if the action is not listed there.
     pub hint: Option<&'static str>,
 }
 
-/// An action by its kind and its own name.
+/// Builds an [`Action`] from a group name and a variant name.
 macro_rules! action {
     (Global $variant:ident) => {
         Action::Global(GlobalAction::$variant)
@@ -462,7 +432,7 @@ macro_rules! rows {
     };
 }
 
-/// Everything that can be done, in the order in which it is listed.
+/// All actions, in display order.
 pub const TABLE: &[Row] = rows! {
     Browse / Browse::Help, "help", ["?", "f1"], "?", Nothing, Some("help"), "search the help; Enter runs an entry";
     Browse / Browse::Why, "why", ["w"], "w", Nothing, Some("why"), "explain stalled writes or a lagging node; Enter runs the fix";
@@ -616,13 +586,13 @@ pub const TABLE: &[Row] = rows! {
     Everywhere / Global::Suspend, "suspend", ["ctrl-z"], "Ctrl-Z", Nothing, None, "suspend the console; the cluster in this process stops too";
 };
 
-/// The row of an action.
+/// Returns the table entry for `action`.
 #[must_use]
 pub fn row(action: Action) -> Option<&'static Row> {
     TABLE.iter().find(|row| row.action == action)
 }
 
-/// The table as a document (`docs/reference/keys.md`).
+/// Renders the action table as the Markdown of `docs/reference/keys.md`.
 #[must_use]
 pub fn document() -> String {
     let mut out = String::from(

@@ -22,7 +22,7 @@ const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 32 };
 /// The rows for notices and keys, which the image leaves out.
 const KEY_ROWS: u16 = 2;
 
-/// The time between two looks at the cluster, and between two frames, in milliseconds.
+/// The intervals between cluster polls and between frames, in milliseconds.
 const TICK_MS: u64 = 10;
 const FRAME_MS: u64 = 100;
 /// How long a finished step stays, so that it can be read.
@@ -45,7 +45,8 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
         if let Some(why) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
             return Err(why);
         }
-        // The image starts when the first step is done, so that a viewer without animation sees a working cluster.
+        // The image starts when the first step is done, so that a viewer without animation sees a
+        // working cluster.
         if now_ms.is_multiple_of(FRAME_MS) && (show.is_ready() || !frames.is_empty()) {
             let mut buffer = Buffer::empty(SCREEN);
             view::draw(&state, theme, SCREEN, &mut buffer);
@@ -72,7 +73,8 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
     Ok(format!("{}{}{}</svg>\n", svg_start(image), layer(&frames, 0), layer(&frames, 1)))
 }
 
-/// Writes each element of a layer once, in a group that is visible during the frames that have it.
+/// Renders one SVG layer. Each distinct element is written once, in a group that is visible only
+/// during the frames that contain the element.
 fn layer(frames: &[Frame], layer: usize) -> String {
     let mut visibility: BTreeMap<&str, Vec<bool>> = BTreeMap::new();
     for (at, frame) in frames.iter().enumerate() {

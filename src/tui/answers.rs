@@ -1,34 +1,40 @@
 //! What the console asks the terminal once, at its start, and what the terminal answers.
 //!
-//! Variables of the environment do not say it: SSH passes on little more than `TERM`. So the terminal itself is asked for its
-//! background, for synchronized output (DEC mode 2026), and for where its cursor is after two signs that some fonts draw two
-//! columns wide. The last question is one that every terminal answers; what has not been answered by then will not be.
+//! Variables of the environment do not say it: SSH passes on little more than `TERM`. So the
+//! terminal itself is asked for its background, for synchronized output (DEC mode 2026), and for
+//! where its cursor is after two signs that some fonts draw two columns wide. The last question is
+//! one that every terminal answers; what has not been answered by then will not be.
 //!
-//! Kept true: nothing is asked later; a terminal that does not answer is drawn on as if it had not been asked.
-//! Not here: how answers are told from keys (`input.rs`), what follows from them (`mod.rs`).
+//! Kept true: nothing is asked later; a terminal that does not answer is drawn on as if it had not
+//! been asked. Not here: how answers are told from keys (`input.rs`), what follows from them
+//! (`mod.rs`).
 
 use std::time::Duration;
 
-/// All questions. The signs in them are erased again.
+/// The queries sent to the terminal at startup, because SSH forwards little more than `TERM`.
+///
+/// They ask for the background color, for synchronized output (DEC mode 2026), and for the cursor
+/// position after two ambiguous-width symbols, which are then erased. Every terminal answers the
+/// last query, so that reply marks the end. Without replies, the defaults apply.
 pub const QUESTIONS: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
 
-/// How long the first frame waits for the answers, so that it has the right colours.
+/// How long the first frame waits for the terminal's replies, which decide the colors.
 pub const WAIT: Duration = Duration::from_millis(150);
 
-/// One answer.
+/// The terminal's reply to a startup query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TerminalFact {
-    /// Whether its background is light.
+    /// The brightness of the terminal's background.
     Background { is_light: bool },
-    /// It can keep a frame back until it is whole.
+    /// The terminal can buffer a frame until the frame is complete.
     SynchronizedOutput,
-    /// Signs of ambiguous width take two columns, so only ASCII stays in its cells.
+    /// Ambiguous-width symbols take two columns, so only ASCII output stays aligned.
     WideSigns,
-    /// It has answered all that it will answer.
+    /// No more replies will follow.
     End,
 }
 
-/// What an operating system command says, from what stands between `ESC ]` and its end.
+/// Parses an OSC reply, given the bytes between `ESC ]` and the terminator.
 #[must_use]
 pub fn of_command(text: &[u8]) -> Option<TerminalFact> {
     let color = str::from_utf8(text).ok()?.strip_prefix("11;")?;
@@ -41,20 +47,20 @@ pub fn of_command(text: &[u8]) -> Option<TerminalFact> {
     Some(TerminalFact::Background { is_light: 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.5 })
 }
 
-/// What a control sequence says, from what follows `ESC [`; `None`: it is none of the answers.
+/// Parses a CSI reply, given the bytes after `ESC [`. Returns `None` for other sequences.
 #[must_use]
 pub fn of_sequence(bytes: &[u8]) -> Option<TerminalFact> {
     match bytes {
-        // The mode is on, or can be.
+        // Synchronized output is enabled, or can be enabled.
         b"?2026;1$y" | b"?2026;2$y" => Some(TerminalFact::SynchronizedOutput),
-        // Two signs, each of them two columns wide.
+        // The cursor is in column 5, so each of the two test symbols took two columns.
         b"1;5R" => Some(TerminalFact::WideSigns),
         [b'?', .., b'c'] => Some(TerminalFact::End),
         _ => None,
     }
 }
 
-/// Whether the background is light, by the variable that some terminals set instead of answering.
+/// Reads the background brightness from `COLORFGBG`, which some terminals set instead of replying.
 #[must_use]
 pub fn background_of(colorfgbg: &str) -> Option<TerminalFact> {
     let background: u8 = colorfgbg.rsplit(';').next()?.parse().ok()?;

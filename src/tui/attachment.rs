@@ -1,17 +1,16 @@
-//! How the console has reached its cluster, and the shell command that does the same.
+//! How the console connected to its cluster, and shell commands that connect in the same way.
 //!
-//! Kept true: a copied command names files of secrets, never their contents.
-//! Not here: flags and contexts (`cli/target.rs`).
+//! A copied command may name files that hold secrets, but never includes their contents.
 
 use crate::model::{ClusterView, Hosting, Operation, SessionMode, impact};
 use crate::util::text::shell_word;
 
-/// What the command line says of a cluster that runs elsewhere.
+/// The command-line settings of an attached cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attachment {
-    /// The arguments that lead another command to the same cluster.
+    /// The arguments that connect another command to the same cluster.
     pub arguments: Vec<String>,
-    /// The header says so, and the theme is red unless another was chosen.
+    /// Marks the cluster as production in the header, and makes the default theme red.
     pub is_production: bool,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
@@ -20,7 +19,7 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// The index of the context that `:ctx NAME` switches to, or why it does not.
+    /// Returns the index of the context for `:ctx NAME`, or the reason why switching is refused.
     pub(super) fn context(&self, name: &str, view: &ClusterView) -> Result<usize, String> {
         if view.session.hosting != Hosting::Attached {
             return Err("switching would stop this cluster: quit, and run `raft-tui attach --context NAME`".into());
@@ -37,13 +36,15 @@ impl Attachment {
         }
     }
 
-    /// An operation as a command for a shell. For the console's own cluster, it runs on a new one of the same size.
+    /// Formats an operation as a shell command. If the console started its cluster, the command
+    /// targets a new cluster of the same size.
     #[must_use]
     pub fn shell_command(&self, view: &ClusterView, line: &str, operation: Option<&Operation>) -> String {
         let lab = format!("lab:{}", view.nodes.len());
         let mut words = vec!["raft-tui", "ctl", line];
         if view.session.hosting == Hosting::Attached {
-            // No `--yes`: whoever pastes this has to decide again about the leader or the majority.
+            // Omit `--yes`, so that a pasted command needs new consent to lose the leader or the
+            // majority.
             words.extend(self.arguments.iter().map(String::as_str));
             if let SessionMode::Armed { reason, .. } = &view.session.mode {
                 words.extend(["--arm", reason]);
@@ -51,7 +52,7 @@ impl Attachment {
             let is_fault = operation.is_some_and(impact::ends_with_session);
             words.extend(is_fault.then_some(["--hold", "30s"]).into_iter().flatten());
         } else if let Some(Operation::Restart(target)) = operation {
-            // In a new cluster all nodes run.
+            // All nodes of a new cluster are running, so crash the node before restarting it.
             return format!(
                 r"printf 'crash {target}\nrestart {target}\n' | raft-tui ctl --script - --endpoints {lab} --yes"
             );

@@ -1,8 +1,6 @@
-//! Letters of several rows, to be read from the last seat of a hall.
-//!
-//! Kept true: what has no large form is left out, never drawn wrongly.
+//! Large multi-row letters for presentations. Characters that the font lacks are omitted.
 
-/// Five rows of each sign, from the top.
+/// The five bitmap rows of each character, from top to bottom.
 const FONT: [(char, [&str; 5]); 23] = [
     ('0', ["###", "# #", "# #", "# #", "###"]),
     ('1', [" # ", "## ", " # ", " # ", "###"]),
@@ -29,25 +27,25 @@ const FONT: [(char, [&str; 5]); 23] = [
     (' ', [" ", " ", " ", " ", " "]),
 ];
 
-/// How a dot of a letter is drawn.
+/// How one pixel of a large letter is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dots {
-    /// Half a cell: three rows.
+    /// Half a cell per pixel, for letters three rows high.
     Half,
-    /// Two cells: five rows.
+    /// Two cells per pixel, for letters five rows high.
     Double,
-    /// One cell with a sign of ASCII: five rows.
+    /// One ASCII character per pixel, for letters five rows high.
     Ascii,
 }
 
 impl Dots {
-    /// The smallest letters that a terminal has.
+    /// Returns the smallest size that the character set supports.
     #[must_use]
     pub const fn of(ascii: bool) -> Self {
         if ascii { Self::Ascii } else { Self::Half }
     }
 
-    /// Rows that a text takes.
+    /// Returns the height of a letter in rows.
     #[must_use]
     pub const fn rows(self) -> u16 {
         match self {
@@ -57,14 +55,15 @@ impl Dots {
     }
 }
 
-/// The rows of a text, from the top. All letters are capitals, except the `n` of a node's name.
+/// Renders `text` as rows, from top to bottom. Letters are capitalized, except the `n` of node
+/// names.
 #[must_use]
 pub fn rows(text: &str, dots: Dots) -> Vec<String> {
     let letters = text
         .chars()
         .filter_map(|c| FONT.iter().find(|(known, _)| *known == if c == 'n' { c } else { c.to_ascii_uppercase() }));
     let letters: Vec<_> = letters.map(|(_, rows)| rows).collect();
-    // Below the last row there is nothing.
+    // Rows below the bitmap are blank.
     let row = |at: usize| -> String {
         let of = |rows: &&[&str; 5]| {
             format!("{} ", rows.get(at).map_or_else(|| " ".repeat(rows[0].len()), ToString::to_string))

@@ -1,7 +1,6 @@
-//! What a console knows of each branch of a simulation: when it goes from one to another, what it was told goes along.
+//! Keeps a separate event history for each branch of a simulation.
 //!
-//! Kept true: of a new branch the console knows what was told before it began, and nothing of what came after that elsewhere.
-//! Not here: the branches (`engine/native/simulated/exact/`), the way through the past (`replay.rs`).
+//! A new branch inherits only the history from before its branch point.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +11,7 @@ use super::state::State;
 use super::timeline::happened_us;
 use crate::recording::SessionRecorder;
 
-/// What was told of a branch until it was left.
+/// The saved history of an inactive branch.
 #[derive(Clone, Debug)]
 struct Told {
     events: Events,
@@ -20,17 +19,16 @@ struct Told {
     recorder: SessionRecorder,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Branches {
-    /// The branch on the screen; empty until a view names one.
+    /// The name of the displayed branch. Empty until the first view arrives.
     present: String,
     left: BTreeMap<String, Told>,
 }
 
 impl Branches {
-    /// Whether a view of this branch belongs on the screen. Views travel apart from the notice that the branch has changed, so
-    /// they can arrive before it or after it.
+    /// Returns whether a view of `branch` should be displayed. Views and branch-change notices use
+    /// separate channels, so they can arrive in either order.
     pub fn accept(&mut self, branch: &str) -> bool {
         if self.present.is_empty() {
             branch.clone_into(&mut self.present);
@@ -44,14 +42,15 @@ impl Branches {
         Some(BranchComparison::of([self.present.clone(), other], [&state.events, theirs]))
     }
 
-    /// From here on all is about another branch, at this moment of its time.
+    /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
     pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
         let told = Told { events: state.events.clone(), entries: state.told.clone(), recorder: recorder.clone() };
         let new = self.left.remove(&branch).unwrap_or_else(|| told.clone().until(at_us));
         self.left.insert(std::mem::replace(&mut self.present, branch), told);
         (state.events, state.told, *recorder) = (new.events, new.entries, new.recorder);
         state.flights = Flights::default();
-        // The answer to `rewind` can arrive before the first view, and is dated by this.
+        // Set the time now, because the reply to `rewind` needs a timestamp and can arrive before
+        // the first view.
         std::sync::Arc::make_mut(&mut state.view).now_us = at_us;
         state.dirty = true;
     }

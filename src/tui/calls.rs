@@ -1,43 +1,43 @@
 //! What this console asked of the machine: commands and reads, when, and what became of them.
 //!
-//! Kept true: only the newest are kept; an operation without an end stays open, however long ago it began.
-//! Not here: the load, which is counted and not listed (`ClientsView`).
+//! Kept true: only the newest are kept; an operation without an end stays open, however long ago it
+//! began. Not here: the load, which is counted and not listed (`ClientsView`).
 
 use std::collections::VecDeque;
 
 use crate::model::{Answer, Operation, OperationId};
 
-/// How many are kept.
+/// The maximum number of client calls kept.
 const KEPT: usize = 200;
 
-/// What became of an operation.
+/// The outcome of a client call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallEnd {
-    /// It was applied or answered.
+    /// The write was applied, or the read was answered.
     Ok,
-    /// It certainly had no effect.
+    /// The call definitely had no effect.
     Failed,
-    /// Nobody knows whether it was applied: it may be applied later.
+    /// The outcome is unknown, and the write may still be applied.
     Unknown,
 }
 
-/// One operation of this console. Times are cluster time in microseconds.
+/// A read or write sent by this console. Times are cluster time in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnCall {
     pub id: OperationId,
-    /// As it is typed; clean.
+    /// The sanitized command line.
     pub line: String,
     pub from_us: u64,
-    /// When it was answered, and how; `None` while it waits.
+    /// The completion time and outcome, or `None` while the call is pending.
     pub end: Option<(u64, CallEnd)>,
 }
 
-/// The newest operations, the oldest first.
+/// The most recent client calls, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct OwnCalls(VecDeque<OwnCall>);
 
 impl OwnCalls {
-    /// Remembers an operation, if it is one of a client.
+    /// Records the start of a read or write. Other operations are ignored.
     pub fn begin(&mut self, id: OperationId, operation: &Operation, line: &str, now_us: u64) {
         if matches!(operation, Operation::Submit { .. } | Operation::Read { .. }) {
             self.0.push_back(OwnCall { id, line: line.to_owned(), from_us: now_us, end: None });
@@ -47,7 +47,7 @@ impl OwnCalls {
         }
     }
 
-    /// It was answered.
+    /// Records the outcome of the call with this id.
     pub fn end(&mut self, id: OperationId, answer: &Answer, now_us: u64) {
         let Some(call) = self.0.iter_mut().find(|call| call.id == id) else { return };
         let took_us = match answer {
@@ -64,7 +64,7 @@ impl OwnCalls {
         call.end = Some((call.from_us.saturating_add(took_us), end));
     }
 
-    /// All, the newest first.
+    /// Returns the calls, newest first.
     pub fn newest(&self) -> impl Iterator<Item = &OwnCall> {
         self.0.iter().rev()
     }

@@ -1,7 +1,4 @@
-//! The screen as a file: as text, with colours for a terminal, and as a picture that browsers and slides show.
-//!
-//! Kept true: what was on the screen is in the file, cell by cell; a picture needs nothing from elsewhere.
-//! Not here: what is drawn (`view/`), who wants a file (`mod.rs`, `cli/export/`).
+//! Exports the screen, cell by cell, as plain text, ANSI text or a self-contained SVG image.
 
 use std::sync::Arc;
 
@@ -21,18 +18,19 @@ use super::{TuiError, TuiOptions, layout, view};
 use crate::recording::RecordedLayout;
 use crate::util::text::{escape_markup, width};
 
-/// A cell in a picture, in its units: at this size lines of neighbouring rows meet.
+/// The width and height of a cell in SVG units, chosen so that box lines of adjacent rows join.
 const CELL: (f64, f64) = (8.4, 16.0);
-/// Where the text of a row stands in its cells.
+/// The offset of the text baseline from the top of a cell.
 const BASELINE: f64 = 12.5;
 
-/// What a terminal shows that was not told which colours to use.
+/// The foreground and background that stand in for the terminal's default colors.
 const PLAIN: (Color, Color) = (Color::Rgb(212, 212, 212), Color::Rgb(18, 18, 18));
 
-/// How long an asciicast keeps its full frame rate after a change: an election timeout in slow motion fits into it.
+/// How long an asciicast keeps its full frame rate after a change. This covers an election timeout
+/// in slow motion.
 const FULL_RATE_MS: u64 = 3_000;
 
-/// Neighbouring cells that look alike.
+/// Adjacent cells with the same style.
 struct Run {
     column: u16,
     cells: u16,
@@ -46,7 +44,7 @@ fn runs(buffer: &Buffer, row: u16) -> Vec<Run> {
     let mut column = buffer.area.x;
     while column < buffer.area.right() {
         let cell = &buffer[(column, row)];
-        // The cells behind a wide character belong to it.
+        // A wide character also covers the cells that follow it.
         let cells = u16::try_from(width(cell.symbol())).unwrap_or(1).max(1);
         let (colors, modifier) = ((cell.fg, cell.bg), cell.modifier);
         match runs.last_mut().filter(|run| run.colors == colors && run.modifier == modifier) {
@@ -65,14 +63,14 @@ fn rows(buffer: &Buffer) -> impl Iterator<Item = Vec<Run>> + '_ {
     (buffer.area.y..buffer.area.bottom()).map(|row| runs(buffer, row))
 }
 
-/// The screen without colours, a line for each row.
+/// Returns the screen as plain text, one line per row.
 #[must_use]
 pub fn text(buffer: &Buffer) -> String {
     let line = |runs: Vec<Run>| runs.iter().map(|run| run.text.as_str()).collect::<String>();
     rows(buffer).map(|runs| line(runs).trim_end().to_owned() + "\n").collect()
 }
 
-/// The numbers that choose a colour; `more` is 10 for backgrounds.
+/// Returns the SGR parameters for `color`. `more` is 0 for a foreground and 10 for a background.
 fn sgr(color: Color, more: u8) -> String {
     match color {
         Color::Reset => String::new(),
@@ -85,7 +83,7 @@ fn sgr(color: Color, more: u8) -> String {
     }
 }
 
-/// The screen for `cat` and `less -R`.
+/// Returns the screen with ANSI colors, for `cat` and `less -R`.
 #[must_use]
 pub fn ansi(buffer: &Buffer) -> String {
     const MODIFIERS: [(Modifier, &str); 6] = [
@@ -119,7 +117,7 @@ fn hex(color: Color, plain: Color) -> String {
     format!("#{r:02x}{g:02x}{b:02x}")
 }
 
-/// The start of an SVG image of a screen of this size.
+/// Returns the start of an SVG image of a screen of this size.
 pub(super) fn svg_start(area: Rect) -> String {
     let (wide, high) = (f64::from(area.width) * CELL.0, f64::from(area.height) * CELL.1);
     format!(
@@ -130,7 +128,7 @@ pub(super) fn svg_start(area: Rect) -> String {
     )
 }
 
-/// The SVG elements of a screen: its backgrounds, and the texts that go over them.
+/// Returns the SVG elements of a screen: its backgrounds, and the texts that go over them.
 pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
     let (mut backgrounds, mut texts) = (Vec::new(), Vec::new());
     let colors = |run: &Run| {
@@ -165,7 +163,7 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
     [backgrounds, texts]
 }
 
-/// The screen as an SVG image, whose text can be selected and searched.
+/// Returns the screen as an SVG image, whose text can be selected and searched.
 #[must_use]
 pub fn svg(buffer: &Buffer) -> String {
     svg_start(buffer.area) + &svg_elements(buffer).concat().concat() + "</svg>\n"
@@ -181,7 +179,7 @@ fn look(modifier: Modifier) -> String {
     looks.iter().filter(|(one, _)| modifier.contains(*one)).map(|(_, look)| *look).collect()
 }
 
-/// A screen that nobody sees, on which moments of a recording are drawn.
+/// An off-screen buffer for rendering recordings.
 pub struct Canvas {
     state: State,
     theme: Theme,
@@ -189,7 +187,7 @@ pub struct Canvas {
 }
 
 impl Canvas {
-    /// One of this size, with the theme and the glyphs of the options.
+    /// Creates a canvas of the given size, with the theme and glyphs from `options`.
     pub fn new(options: &TuiOptions, (width, height): (u16, u16)) -> Result<Self, TuiError> {
         let theme = CurrentTheme::new(options)?.colours;
         let mut state = State::new(Arc::default(), replay::CAPABILITIES);
@@ -205,20 +203,21 @@ impl Canvas {
         replay.show(&mut self.state);
         let recorded = replay.layout();
         self.state.set_layout(recorded.unwrap_or_else(|| RecordedLayout { is_automatic: true, ..self.state.layout() }));
-        // The export may be too small for a picture that the user's terminal had room for.
+        // The export may be too small for a diagram that the user's terminal had room for.
         if recorded.is_none_or(|recorded| recorded.shows_picture) {
             layout::choose(&mut self.state);
         }
-        // The way through a recording is of no use in a picture.
+        // Hide the playback controls in exported images.
         self.state.replay = None;
         let mut buffer = Buffer::empty(self.area);
         view::draw(&self.state, &self.theme, self.area, &mut buffer);
         buffer
     }
 
-    /// What a terminal is sent while the replay plays from where it is to its end: when, in milliseconds, and what.
+    /// Plays the replay to its end, and returns each frame's time in milliseconds and terminal
+    /// output.
     ///
-    /// Frames are `every_ms` apart after each change, and further and further apart while nothing happens.
+    /// Frames are `every_ms` apart after a change. The interval grows while the cluster is idle.
     pub fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
         super::terminal::force_colors();
@@ -229,7 +228,7 @@ impl Canvas {
             let changes = shown.diff(&next);
             if !changes.is_empty() {
                 let mut bytes = Vec::new();
-                // Memory takes all that is written.
+                // Writing to a `Vec` cannot fail.
                 let _ = CrosstermBackend::new(&mut bytes).draw(changes.into_iter());
                 frames.push((replay.position().at_ms - first_ms, String::from_utf8_lossy(&bytes).into_owned()));
             }

@@ -1,11 +1,11 @@
-//! Tells real changes of a cluster from the timers and message counts that differ in every view.
+//! Distinguishes real cluster changes from the timers and counters that differ in every view.
 //!
-//! Redrawing, recording and exporting use this to do little work while nothing happens.
+//! Redrawing, recording and exporting use this to skip work while the cluster is idle.
 
 use crate::insight;
 use crate::model::{ClusterView, NodeView};
 
-/// Whether two views differ only in timers, ages and message counts.
+/// Returns whether two views differ only in timers, ages and message counts.
 #[must_use]
 pub fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
     let state = |node: &NodeView| {
@@ -26,7 +26,8 @@ pub fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
         && old.dropped_details == new.dropped_details
 }
 
-/// Whether a recording needs `new`, which directly follows `old`. One view per second is enough for a healthy, idle cluster.
+/// Returns whether a recording needs `new`, which directly follows `old`. One view per second is
+/// enough for a healthy, idle cluster.
 #[must_use]
 pub fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
     let is_same_second = old.now_us / 1_000_000 == new.now_us / 1_000_000;

@@ -1,8 +1,6 @@
-//! Operations as lines of text, both ways, answers as sentences, and the steps of the pace.
+//! Formats operations, forecasts and answers as text, and defines the clock speeds.
 //!
-//! Every action on the screen echoes the line that does the same on the command line or in a script.
-//!
-//! Not here: the grammar itself (`model/grammar/`), the sentences (`model/narrate.rs`).
+//! Each dashboard action echoes the equivalent command line.
 
 use std::borrow::Cow;
 
@@ -15,7 +13,7 @@ use crate::model::{
 };
 use crate::raft::NodeId;
 
-/// The steps of `<` and `>`.
+/// The clock speeds that the `<` and `>` keys step through.
 pub const PACES: [Pace; 7] = [
     Pace { cluster: 1, real: 100 },
     Pace { cluster: 1, real: 50 },
@@ -26,7 +24,7 @@ pub const PACES: [Pace; 7] = [
     Pace::REAL,
 ];
 
-/// The step slower or faster than a pace, if there is one.
+/// Returns the next faster or slower pace, or `None` at the end of the range.
 #[must_use]
 pub fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
     let order = |one: &Pace| u64::from(one.cluster) * u64::from(pace.real);
@@ -38,13 +36,13 @@ pub fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
     }
 }
 
-/// The line that asks for an operation; clean.
+/// Formats an operation as a sanitized command line.
 #[must_use]
 pub fn line(grammar: Grammar, operation: &Operation) -> String {
     clean(&grammar.print(operation))
 }
 
-/// How the operations that begin like this line are written, and what they do.
+/// Returns the syntax and description of the operation that matches a partly typed line.
 #[must_use]
 pub fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static, str>)> {
     let typed = line.trim_start().to_lowercase();
@@ -54,7 +52,7 @@ pub fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static,
     grammar.help().find(|(how, _)| begins(how)).or_else(|| grammar.help().find(|(how, _)| same_word(how)))
 }
 
-/// What the operation leads to that this line asks for, or why it would be refused; clean.
+/// Returns the sanitized forecast for a command line, or the reason why it would be refused.
 #[must_use]
 pub fn forecast(
     grammar: Grammar,
@@ -75,7 +73,8 @@ pub fn forecast(
     (!expected.is_empty()).then_some(Ok(expected))
 }
 
-/// The nodes that stand still, with the key that helps; nothing where all run. No fault holds them, so healing does not.
+/// Returns each stopped node with its state and a hint for resuming it. Healing faults does not
+/// resume these nodes.
 #[must_use]
 pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
     let is_own = view.session.hosting != Hosting::Attached;
@@ -93,14 +92,14 @@ pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static
     view.nodes.iter().filter_map(one).collect()
 }
 
-/// What healing has not mended, behind its answer.
+/// Returns a suffix for the answer to `heal` that lists the nodes that are still stopped.
 #[must_use]
 pub fn not_healed(view: &ClusterView) -> String {
     let one = |(node, state, key): (NodeId, &str, &str)| format!("; {node} is still {state}: {key}");
     standing_still(view).into_iter().map(one).collect()
 }
 
-/// An answer as a sentence, and how it stands out; clean.
+/// Returns the sanitized message and the tone for an answer.
 #[must_use]
 pub fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
     let tone = match answer {

@@ -1,27 +1,29 @@
 //! What Tab offers while an operation is typed.
 //!
-//! Kept true: the words come from the usage lines of the grammar and from the cluster, so a new operation needs nothing here.
-//! Not here: the grammar (`model/grammar/`), the line itself (`update/prompt.rs`).
+//! Kept true: the words come from the usage lines of the grammar and from the cluster, so a new
+//! operation needs nothing here. Not here: the grammar (`model/grammar/`), the line itself
+//! (`update/prompt.rs`).
 
 use crate::model::ClusterView;
 use crate::model::grammar::Grammar;
 use crate::raft::MessageKind;
 
-/// The words that Tab goes through.
+/// The completions that Tab cycles through.
 #[derive(Clone, Debug)]
 pub struct Completions {
     pub words: Vec<String>,
-    /// The one that stands in the line.
+    /// The index of the completion currently inserted in the line.
     pub selected: usize,
 }
 
-/// A line up to its last word, and that word; it is empty after a space.
+/// Splits a line before its last word. The word is empty if the line ends in a space.
 #[must_use]
 pub fn split_last_word(line: &str) -> (&str, &str) {
     line.split_at(line.rfind(' ').map_or(0, |space| space + 1))
 }
 
-/// All words that the last word of this line can become, in the order of the help.
+/// Returns the completions for the last word of `line`, in help order. They come from the grammar's
+/// usage lines, so new operations need no code here.
 #[must_use]
 pub fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Vec<String> {
     let line = line.to_lowercase();
@@ -40,7 +42,7 @@ pub fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Vec<Strin
     found
 }
 
-/// The words of a usage line, with and without each part in brackets.
+/// Expands a usage line into word lists, with and without each optional part.
 fn forms(usage: &str) -> Vec<Vec<&str>> {
     let mut forms = vec![Vec::new()];
     for (at, piece) in usage.split(['[', ']']).enumerate() {
@@ -53,12 +55,12 @@ fn forms(usage: &str) -> Vec<Vec<&str>> {
     forms
 }
 
-/// Whether a word of a usage line stands for a value, such as `TIME`.
+/// Returns whether a word of a usage line stands for a value, such as `TIME`.
 fn is_value(part: &str) -> bool {
     part.contains(|c: char| c.is_ascii_uppercase() || c == '…')
 }
 
-/// What can be typed for a word of a usage line; nothing for numbers and free text.
+/// Returns the completions for one word of a usage line. Numbers and free text have none.
 fn words_for(grammar: Grammar, view: &ClusterView, part: &str, begun: &str) -> Vec<String> {
     let nodes = view.nodes.iter().map(|node| node.id.to_string());
     match (part, begun.split_once('>')) {

@@ -1,10 +1,7 @@
-//! The theme in use: the one that was asked for, one that suits the terminal, or the next of the list.
+//! Selects the active theme, and reloads it when its file changes.
 //!
-//! `auto` is a light theme where the terminal has a light background, and else the terminal's own colours. The file of a theme is
-//! read again when it changes, so that a theme can be written while one looks at it.
-//!
-//! Kept true: there always is a theme; a file with a mistake leaves the last good one in use.
-//! Not here: what a theme is (`theme/`), how the terminal is asked (`answers.rs`).
+//! `auto` selects the light theme on a light background, and the terminal's own colors otherwise.
+//! If a reloaded file is invalid, the last valid theme stays active.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -13,20 +10,20 @@ use super::TuiOptions;
 use super::answers::{TerminalFact, background_of};
 use super::theme::{self, BUILT_IN, Depth, Theme, ThemeError};
 
-/// Asks for the theme that suits the terminal's background.
+/// The theme name that selects a theme by the terminal's background.
 pub const AUTO: &str = "auto";
 
 /// The theme in use, and how it was chosen.
 #[derive(Debug)]
 pub struct CurrentTheme {
     pub colours: Theme,
-    /// As it was asked for.
+    /// The theme name given in the options.
     asked: String,
-    /// As the one in use was found.
+    /// The name or path from which the active theme was loaded.
     used: String,
     folders: Vec<PathBuf>,
     depth: Depth,
-    /// When the files of the theme were written.
+    /// The modification times of the theme's files.
     written: Vec<Option<SystemTime>>,
 }
 
@@ -49,7 +46,7 @@ impl CurrentTheme {
         Ok(made)
     }
 
-    /// Puts a theme in use.
+    /// Loads the named theme and makes it active.
     fn take(&mut self, name: &str) -> Result<(), ThemeError> {
         let folders: Vec<&Path> = self.folders.iter().map(PathBuf::as_path).collect();
         self.colours = Theme::load(name, &folders, self.depth)?;
@@ -63,13 +60,13 @@ impl CurrentTheme {
         self.colours.files.iter().map(written).collect()
     }
 
-    /// The terminal has said what its background is. True if another theme is in use now.
+    /// Adapts the `auto` theme to the terminal's background. Returns whether the theme changed.
     pub fn suit(&mut self, background: TerminalFact) -> bool {
         let suiting = suiting(Some(background));
         self.asked == AUTO && self.used != suiting && self.take(suiting).is_ok()
     }
 
-    /// Goes on to the next theme: that of the options, people's own, and the built-in ones.
+    /// Cycles through the configured theme, the user's themes and the built-in themes.
     pub fn next(&mut self) {
         let mut names: Vec<String> = Vec::from_iter((self.asked != AUTO).then(|| self.asked.clone()));
         let own = self.folders.iter().flat_map(|folder| theme::names_in(folder));
@@ -79,24 +76,24 @@ impl CurrentTheme {
             }
         }
         let here = names.iter().position(|name| *name == self.used).unwrap_or(names.len() - 1);
-        // One with a mistake is passed over.
+        // Skip themes that fail to load.
         let _ = (1..=names.len()).find(|by| self.take(&names[(here + by) % names.len()]).is_ok());
     }
 
-    /// Reads the theme again if one of its files has changed. `None`: none has.
+    /// Reloads the theme if one of its files has changed. Returns `None` if none has.
     pub fn read_again(&mut self) -> Option<Result<(), ThemeError>> {
         let written = self.last_written();
         if written == self.written {
             return None;
         }
-        // What is wrong is told once, not each second.
+        // Store the times even if loading fails, so that the error is reported only once.
         self.written = written;
         let used = self.used.clone();
         Some(self.take(&used))
     }
 }
 
-/// The theme that suits a background.
+/// Returns the theme that suits a background.
 const fn suiting(background: Option<TerminalFact>) -> &'static str {
     match background {
         Some(TerminalFact::Background { is_light: true }) => "light",

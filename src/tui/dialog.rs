@@ -1,8 +1,7 @@
-//! What the console asks before something is done: arming, faults, what takes the leader or the quorum away, and leaving
-//! while faults are in force.
+//! Dialogs for arming, for confirming dangerous operations, and for quitting with active faults.
 //!
-//! Kept true: what costs most is never the answer that a key chooses by itself.
-//! Not here: its keys (`update/dialog.rs`), its picture (`view/dialog.rs`), what is dangerous (`model/impact.rs`).
+//! The most damaging choice is never the default. The input field and the cancel hint stay visible
+//! at every size that shows panes.
 
 use tui_input::Input;
 
@@ -10,26 +9,26 @@ use super::drills::DrillWish;
 use crate::model::impact::Impact;
 use crate::model::{Access, Operation};
 
-/// Input this soon after a dialog opened was meant for what was there before, in milliseconds.
+/// How long a new dialog ignores keys, in milliseconds. Earlier keys were meant for the previous
+/// screen.
 pub const SWALLOW_MS: u64 = 200;
 
-/// Something that is asked.
+/// An open dialog.
 #[derive(Clone, Debug)]
 pub enum Dialog {
-    /// What the console wants to do, why and how long.
+    /// Asks for the access level, reason and duration for arming the session.
     Arm(Arm),
-    /// One of a few answers.
+    /// Offers a fixed set of choices.
     Pick(Pick),
-    /// Whether a fault is meant that a key alone asked for.
+    /// Previews a fault that was triggered by a single key.
     Preview(Box<Preview>),
-    /// Whether something dangerous is meant.
+    /// Asks the user to confirm a dangerous operation by typing a name.
     Confirm(Box<Confirm>),
 }
 
-/// What is being filled in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
-    /// Operate or drill.
+    /// The access level: operate or drill.
     What,
     /// The reason, kept in the audit log.
     Reason,
@@ -38,22 +37,20 @@ pub enum Field {
 }
 
 impl Field {
-    /// All, in the order of Tab.
+    /// All fields, in tab order.
     pub const ALL: [Self; 3] = [Self::What, Self::Reason, Self::Time];
 }
 
-/// A wish to be armed, being filled in.
+/// The form for arming the session.
 #[derive(Clone, Debug)]
 pub struct Arm {
-    /// Operate or drill.
+    /// The requested access level.
     pub access: Access,
-    /// What is being filled in.
     pub field: Field,
-    /// The reason, as typed.
     pub reason: Input,
-    /// For how long, as it is typed.
+    /// The duration, as typed.
     pub time: Input,
-    /// Why it could not be asked.
+    /// The validation error, if any.
     pub error: Option<String>,
 }
 
@@ -69,30 +66,30 @@ impl Default for Arm {
     }
 }
 
-/// What one of a few answers is wanted for.
+/// The question that a choice dialog asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// Give the right back that was armed.
+    /// Whether to disarm the session.
     Disarm,
-    /// Quit although faults are in force.
+    /// Whether to quit although faults are active.
     Quit,
 }
 
 /// An answer that can be chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Choice {
-    /// Only watch again.
+    /// Return to read-only mode.
     Disarm,
     /// Heal all faults, then quit.
     Heal,
-    /// Quit; faults stay until they end.
+    /// Quit, and leave the faults to expire.
     Leave,
-    /// Go on as before.
+    /// Close the dialog without doing anything.
     Cancel,
 }
 
 impl Question {
-    /// What can be answered; the first is chosen at the beginning.
+    /// Returns the available choices. The first is the default.
     #[must_use]
     pub const fn choices(self) -> &'static [Choice] {
         match self {
@@ -103,7 +100,7 @@ impl Question {
 }
 
 impl Choice {
-    /// What it says; it begins with its key.
+    /// Returns the label, whose first letter is the shortcut key.
     #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
@@ -115,44 +112,43 @@ impl Choice {
     }
 }
 
-/// One of a few answers, being chosen.
+/// A dialog that offers a fixed set of choices.
 #[derive(Clone, Debug)]
 pub struct Pick {
-    /// The question to be answered.
     pub question: Question,
-    /// Place of the selected choice, from 0.
+    /// The index of the selected choice.
     pub chosen: usize,
-    /// When it was opened, in milliseconds of real time.
+    /// When the dialog opened, in milliseconds of real time.
     pub opened_ms: u64,
 }
 
-/// A fault that takes neither leader nor quorum, and waits for Enter.
+/// A dialog for a fault that keeps both the leader and the quorum. Enter confirms the fault.
 #[derive(Clone, Debug)]
 pub struct Preview {
-    /// What would be asked.
+    /// The operation to send after confirmation.
     pub operation: Operation,
-    /// What it would do, as it was when the dialog opened.
+    /// The operation's impact, computed when the dialog opened.
     pub impact: Impact,
-    /// What is expected then, in a sentence; clean.
+    /// The sanitized forecast for the operation.
     pub expected: String,
-    /// When it was opened, in milliseconds of real time.
+    /// When the dialog opened, in milliseconds of real time.
     pub opened_ms: u64,
 }
 
-/// Something dangerous that waits for its name to be typed.
+/// A dialog in which the user confirms a dangerous operation by typing a name.
 #[derive(Clone, Debug)]
 pub struct Confirm {
-    /// What would be asked.
+    /// The operation to send after confirmation.
     pub operation: Operation,
-    /// What it would take away, as it was when the dialog opened.
+    /// The operation's impact, computed when the dialog opened.
     pub impact: Impact,
-    /// What is expected then, in a sentence; clean.
+    /// The sanitized forecast for the operation.
     pub expected: String,
     pub typed: Input,
-    /// The drill that does it, and is to be run.
+    /// The drill to start after confirmation, if the operation belongs to one.
     pub drill: Option<DrillWish>,
-    /// Why it was not done.
+    /// The error shown after a wrong name was typed.
     pub error: Option<String>,
-    /// When it was opened, in milliseconds of real time.
+    /// When the dialog opened, in milliseconds of real time.
     pub opened_ms: u64,
 }

@@ -1,7 +1,8 @@
-//! The drill that the console runs, beside its loop: the same runner as `raft-tui drill run` has, over the same session.
+//! Runs a drill in the background on the dashboard's session, with the runner of
+//! `raft-tui drill run`.
 //!
-//! Kept true: one drill at a time; one that is dropped ends, and its faults with the session.
-//! Not here: what is shown of it (`drills.rs`).
+//! Only one drill runs at a time. Dropping the task cancels the drill, whose faults then end with
+//! the session.
 
 use std::future::pending;
 use std::path::PathBuf;
@@ -17,10 +18,10 @@ use crate::drill::report::text;
 use crate::drill::{DrillSettings, SuiteReport, catalog, file, run};
 use crate::session::SessionHandle;
 
-/// How long any answer of the cluster may take.
+/// The timeout for each request to the cluster.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Writes a report and says where it is; an error says why not.
+/// Saves a report, and returns its path or an error message.
 pub type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
 
 /// Runs drills on the cluster that is on the screen.
@@ -31,7 +32,7 @@ pub(super) struct DrillTask {
 }
 
 struct Running {
-    /// Ends with this.
+    /// Dropping this set cancels the drill.
     task: JoinSet<DrillEnd>,
     progress: watch::Receiver<DrillProgress>,
     abort: Arc<Notify>,
@@ -43,7 +44,7 @@ impl DrillTask {
         Self { session, write, running: None }
     }
 
-    /// Starts one, unless another runs.
+    /// Starts a drill, unless one is already running.
     pub(super) fn start(&mut self, wish: DrillWish) {
         let drill = catalog::text(wish.name).and_then(|text| file::parse(text).ok());
         let Some(mut drill) = drill.filter(|_| self.running.is_none()) else { return };
@@ -76,23 +77,23 @@ impl DrillTask {
         self.running = Some(Running { task, progress, abort, lines });
     }
 
-    /// Lets it take its faults back and end.
+    /// Tells the running drill to heal its faults and stop.
     pub(super) fn abort(&self) {
         if let Some(running) = &self.running {
-            // Also if it does not wait for this yet.
+            // `notify_one` stores a permit, so this works even if the drill is not waiting yet.
             running.abort.notify_one();
         }
     }
 
-    /// Answers what it asks.
+    /// Confirms the step at which the drill is waiting.
     pub(super) fn answer(&self) {
         if let Some(running) = &self.running {
-            // It may not ask any more.
+            // Sending fails harmlessly if the drill is no longer waiting.
             let _ = running.lines.send(String::new());
         }
     }
 
-    /// The next that it tells.
+    /// Waits for the drill's next progress update or its result.
     pub(super) async fn next(&mut self) -> DrillNews {
         let Some(running) = &mut self.running else { return pending().await };
         tokio::select! {

@@ -1,7 +1,4 @@
-//! Drills on the screen: which can be run, what one would do, how far it has come, and what came of it.
-//!
-//! Kept true: what is shown of a drill that runs is what its runner tells.
-//! Not here: the runner (`drill/`), who starts it (`drill_task.rs`), how it is drawn (`view/drills.rs`).
+//! The drills panel: the list of drills, a drill's plan, its progress and its report.
 
 use std::sync::Arc;
 
@@ -14,28 +11,28 @@ use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
 use crate::model::{Can, Capabilities, ClusterView, Operation, policy};
 
-/// The list, or one of it.
+/// The state of the open drills panel.
 #[derive(Clone, Debug)]
 pub struct Drills {
-    /// Names as after `raft-tui drill run`, and what the files say.
+    /// The listed drills, each with the name that `raft-tui drill run` accepts.
     pub all: Arc<Vec<(&'static str, Drill)>>,
     pub selected: usize,
-    /// What the selected one would do is shown; nothing has begun.
+    /// Whether the plan of the selected drill is shown instead of the list.
     pub is_open: bool,
-    /// Each step is to wait for Enter.
+    /// Whether each step waits for Enter.
     pub pauses: bool,
-    /// Lines scrolled down.
+    /// The scroll offset, in lines.
     pub scroll: u16,
 }
 
 impl Drills {
-    /// All that come with the program.
+    /// Lists all built-in drills.
     #[must_use]
     pub fn listed() -> Self {
         Self::matching("")
     }
 
-    /// Those whose name or hypothesis has all of these words.
+    /// Lists the drills whose name or hypothesis contains every word of `words`.
     #[must_use]
     pub fn matching(words: &str) -> Self {
         let all = catalog::DRILLS.iter().filter_map(|(name, text)| Some((*name, file::parse(text).ok()?)));
@@ -43,67 +40,66 @@ impl Drills {
         Self { all: Arc::new(all.collect()), selected: 0, is_open: false, pauses: false, scroll: 0 }
     }
 
-    /// The selected one.
+    /// Returns the selected drill and its name.
     #[must_use]
     pub fn picked(&self) -> Option<&(&'static str, Drill)> {
         self.all.get(self.selected)
     }
 }
 
-/// A drill that was started here.
+/// A drill started from the dashboard.
 #[derive(Clone, Debug)]
 pub struct DrillRun {
-    /// What it is called.
     pub title: String,
     pub progress: DrillProgress,
-    /// It was asked to end.
+    /// Whether the user has asked the drill to stop.
     pub aborts: bool,
     pub end: Option<DrillEnd>,
 }
 
-/// What came of it.
+/// The result of a finished drill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrillEnd {
     pub verdict: DrillVerdict,
-    /// The report as a terminal shows it, line by line.
+    /// The lines of the short text report.
     pub lines: Vec<String>,
-    /// The folder with the whole report, or why there is none.
+    /// The directory of the full report, or the reason why no report was saved.
     pub folder: Result<String, String>,
 }
 
-/// What a drill that runs tells the console.
+/// An update from the running drill.
 #[derive(Clone, Debug)]
 pub enum DrillNews {
     Progress(DrillProgress),
     Ended(DrillEnd),
 }
 
-/// A drill to be started.
+/// A request to start a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DrillWish {
-    /// Its name in the catalogue.
+    /// The drill's name in the catalog.
     pub name: &'static str,
-    /// Each step waits for Enter.
+    /// Whether each step waits for Enter.
     pub pauses: bool,
-    /// It may take away the leader or the majority of a cluster that runs elsewhere.
+    /// Whether the user has accepted that an attached cluster may lose its leader or majority.
     pub confirmed: bool,
 }
 
-/// A fault as the cluster is now.
+/// A drill's fault, resolved against the current state of the cluster.
 #[derive(Clone, Debug)]
 pub struct FaultPreview {
-    /// With nodes in the place of roles.
+    /// The fault's command line, with roles replaced by node names.
     pub text: String,
-    /// The operation, where it is one.
+    /// The parsed operation, or `None` if the fault is an overload or is invalid.
     pub operation: Option<Operation>,
     pub impact: Option<Impact>,
-    /// What is expected of it; nothing where it cannot be said.
+    /// The forecast for the fault, if one can be made.
     pub expected: Option<String>,
-    /// Why it cannot be done here.
+    /// The reason why this cluster cannot run the fault, if any.
     pub impossible: Option<String>,
 }
 
-/// The faults of a step, if it began now.
+/// Previews the faults of `step` as if the step started now.
 #[must_use]
 pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar, step: &Step) -> Vec<FaultPreview> {
     let roles = names::roles(view);

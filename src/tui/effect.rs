@@ -1,6 +1,4 @@
-//! What the loop has to do for the console: the only ways in which it touches the world.
-//!
-//! Not here: who decides (`update/`), who does it (`mod.rs`).
+//! The side effects that state updates ask the event loop to perform.
 
 use super::drills::DrillWish;
 use super::elements::Detail;
@@ -8,53 +6,53 @@ use super::seek::Seek;
 use crate::model::Request;
 use crate::recording::Record;
 
-/// What is copied.
+/// Content for the clipboard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Copied {
-    /// What a page says, as text.
+    /// The text of a detail page.
     Page(Detail),
-    /// This line.
+    /// A single line of text.
     Line(String),
 }
 
-/// Something to be done.
+/// A side effect for the event loop to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Show this branch beside the present one.
+    /// Compare the named branch with the current one.
     Compare(String),
     /// Send an operation to the cluster.
     Ask(Request),
     /// Draw with the next theme.
     NextTheme,
-    /// Let the mouse be the console's, or the terminal's.
+    /// Enable or disable mouse capture.
     Mouse(bool),
-    /// Tell the speaker this.
+    /// Write this text to the speaker's notes file.
     Notes(String),
-    /// Look at the past, or elsewhere in it.
+    /// Move within the history, entering replay mode if necessary.
     Replay(Seek),
-    /// Leave the past, and let a simulated cluster go on from the moment that is looked at.
+    /// Leave replay mode, and resume the simulation from the displayed moment.
     GoOnFromHere,
-    /// Leave the past, and end all that this console does to the cluster.
+    /// Leave replay mode, stop the drill and the load, and heal all faults.
     StopAll,
-    /// Keep this with what is recorded.
+    /// Append a record to the session's recording.
     Record(Record),
-    /// Save what was recorded.
+    /// Save the session's recording to a file.
     SaveRecording,
-    /// Put this on the terminal's clipboard.
+    /// Copy text to the terminal's clipboard.
     Copy(Copied),
-    /// Save what is on the screen, as a picture and as text.
+    /// Save a screenshot as an image and as text.
     SaveScreen,
     Redraw,
     /// Run a drill on the cluster.
     StartDrill(DrillWish),
-    /// End the drill that runs.
+    /// Stop the running drill.
     AbortDrill,
-    /// Answer what it asks with Enter.
+    /// Confirm the step at which the drill is waiting.
     AnswerDrill,
-    /// Give the terminal back until the shell brings the console to the front again.
+    /// Restore the terminal and suspend the process until the shell resumes it.
     Suspend,
     Quit,
-    /// Leave this cluster for the context at this index of the attachment.
+    /// Switch to the context at this index of `Attachment::contexts`.
     SwitchContext(usize),
     /// End the dashboard, and attach to this Raft group.
     OpenGroup(String),

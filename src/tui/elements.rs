@@ -6,38 +6,37 @@ use ratatui::layout::Rect;
 /// A pane that can have the focus.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pane {
-    /// The table of nodes.
     #[default]
     Nodes,
-    /// The matrix of logs.
+    /// The logs of all nodes.
     Log,
     Events,
 }
 
 impl Pane {
-    /// All, in the order of Tab.
+    /// All panes, in tab order.
     pub const ALL: [Self; 3] = [Self::Nodes, Self::Log, Self::Events];
 }
 
-/// Whose detail is open.
+/// The subject of a detail page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
     Node,
     /// The event with this serial number.
     Event(u64),
-    /// Why writes wait, and why the selected node lags.
+    /// The diagnosis of stalled writes and of the selected node's lag.
     Why,
-    /// Whether the rules of Raft hold.
+    /// The results of the Raft safety checks.
     Safety,
-    /// What passes between nodes.
+    /// The state of the links between nodes.
     Links,
     /// An entry of the log, on all nodes.
     Entry(Index),
-    /// What this console's own commands and reads came to.
+    /// The outcomes of this console's reads and writes.
     Clients,
     /// Messages between nodes, as arrows.
     Messages,
-    /// What was forecast, or the forecast with this number.
+    /// The list of forecasts, or the forecast with the given number.
     Forecasts(Option<u64>),
     /// All faults and alarms, and the nodes that do not run.
     Faults,
@@ -45,38 +44,37 @@ pub enum Detail {
     Comparison,
 }
 
-/// How the log matrix is scrolled.
+/// The scroll position of the log pane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogScroll {
     Follow,
-    /// This index is the first.
+    /// The pane starts at this log index.
     From(Index),
 }
 
-/// How a line stands out.
+/// The severity of a message, which decides its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     Plain,
     Quiet,
     Good,
-    /// As something worth knowing.
+    /// Noteworthy, but neither good nor bad.
     Info,
     Warn,
     Bad,
 }
 
-/// A short message that goes away.
+/// A short message that disappears after a few seconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Toast {
-    /// The message; clean.
+    /// The sanitized message.
     pub text: String,
-    /// How it stands out.
     pub tone: Tone,
-    /// Until when, in milliseconds of real time.
+    /// The expiry time, in milliseconds of real time.
     pub until_ms: u64,
 }
 
-/// A rectangle of at most this size in the middle of another.
+/// Returns a rectangle of at most the given size, centered in `area`.
 #[must_use]
 pub fn middle(area: Rect, columns: u16, rows: u16) -> Rect {
     let (width, height) = (columns.min(area.width), rows.min(area.height));

@@ -10,15 +10,15 @@ use crate::util::text::width;
 /// One column of the log pane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogColumn {
-    /// `None` stands for entries that are left out.
+    /// The entry's index, or `None` for a gap of omitted entries.
     pub index: Option<u64>,
-    /// In terminal cells, with the space before it.
+    /// The width in terminal cells, including the leading space.
     pub width: u16,
 }
 
 const GAP: LogColumn = LogColumn { index: None, width: 2 };
 
-/// As many of these entries as fit in `room`.
+/// Returns columns for as many of `indexes` as fit in `room`.
 pub fn fitting(state: &State, indexes: impl Iterator<Item = u64>, mut room: u16) -> Vec<LogColumn> {
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
@@ -34,7 +34,8 @@ pub fn fitting(state: &State, indexes: impl Iterator<Item = u64>, mut room: u16)
     indexes.map_while(column).collect()
 }
 
-/// The columns of a log pane with this much room. While the end is followed, a conflict that is out of view stays beside it.
+/// Returns the columns that fit in `room`. While the pane follows the end of the log, an older
+/// conflict stays pinned at the left.
 #[must_use]
 pub fn columns(state: &State, room: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
@@ -54,14 +55,15 @@ pub fn columns(state: &State, room: u16) -> Vec<LogColumn> {
     [pinned, vec![GAP], newest(next, room.saturating_sub(used + GAP.width))].concat()
 }
 
-/// The entries that are in view on the dashboard.
+/// Returns the indexes of the visible log entries.
 #[must_use]
 pub fn shown(state: &State) -> Vec<u64> {
     let room = layout::areas(state.width, state.height, state).log_room(state);
     columns(state, room).into_iter().filter_map(|column| column.index).collect()
 }
 
-/// The entry that was moved to; else the first of the selected node in view that is in conflict or not committed.
+/// Returns the entry under the cursor. Without a cursor, returns the selected node's first visible
+/// entry that is conflicting or uncommitted.
 #[must_use]
 pub fn marked(state: &State) -> Option<Index> {
     let standout = || {
@@ -72,7 +74,7 @@ pub fn marked(state: &State) -> Option<Index> {
     state.entry.or_else(standout)
 }
 
-/// The entry that Enter opens: the marked one, or the last.
+/// Returns the entry that Enter opens: the marked one, or the last.
 #[must_use]
 pub fn selected(state: &State) -> Option<Index> {
     marked(state).or_else(|| Some(Index(layout::log_end(state))).filter(|end| *end > Index::ZERO))

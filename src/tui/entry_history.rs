@@ -6,13 +6,14 @@ use std::ops::RangeInclusive;
 use crate::model::{ClusterView, LogEntry};
 use crate::raft::{Digest, Index, NodeId, Term};
 
-/// Entries of which the command or the times are remembered.
+/// The maximum number of entries whose command or timestamps are kept.
 const TOLD_MAX: usize = 2_000;
 
 /// The most uncommitted entries that are remembered.
 const UNCOMMITTED_MAX: usize = 256;
 
-/// Indices in rising order, each with the moment in which a log had come so far, in microseconds of cluster time.
+/// Log indexes in ascending order, each with the cluster time in microseconds at which it was
+/// reached.
 type Reached = VecDeque<(Index, u64)>;
 
 fn reach(log: &mut Reached, index: Index, at_us: u64) {
@@ -24,39 +25,40 @@ fn reach(log: &mut Reached, index: Index, at_us: u64) {
     }
 }
 
-/// When a log had an entry; `None` if it had it before this console looked.
+/// Returns when the log reached `index`, or `None` if the console did not observe that moment.
 fn reached_us(log: &Reached, index: Index) -> Option<u64> {
     let place = log.partition_point(|(reached, _)| *reached < index);
     let (reached, at_us) = log.get(place)?;
     (place > 0 || *reached == index).then_some(*at_us)
 }
 
-/// What was told of entries since this console looks: the newest.
+/// The timestamps and commands of the most recent log entries that this console observed.
 #[derive(Clone, Debug, Default)]
 pub struct ToldEntries {
-    /// Up to which entry a leader committed.
+    /// When the leader's commit index advanced.
     commits: Reached,
-    /// Clients' commands with the moment in which they were applied first; clean.
+    /// Sanitized client commands, each with the time at which it was first applied.
     commands: VecDeque<(Index, u64, String)>,
-    /// The leader's term: what another one has replaced does not count.
+    /// The leader's term. When the term changes, data about uncommitted entries is discarded.
     term: Option<Term>,
-    /// The leader's log, as it reported it.
+    /// When the leader's last log index advanced.
     proposed: Reached,
-    /// What each node has on disk, as the leader counts it.
+    /// When each node's durable index advanced, according to the leader.
     on_disk: BTreeMap<NodeId, Reached>,
-    /// Fingerprints of the leader's log up to some entries.
+    /// Hashes of the leader's log up to selected indexes.
     chains: VecDeque<(Index, Digest)>,
-    /// Entries that a node reported before they were committed. They are kept so that a discarded one can be named.
+    /// Entries that a node reported before they were committed. They are kept so that a discarded
+    /// one can be named.
     uncommitted: VecDeque<(NodeId, LogEntry)>,
 }
 
 impl ToldEntries {
-    /// A leader has committed everything up to there.
+    /// Records that the leader has committed up to `index`.
     pub fn committed(&mut self, index: Index, at_us: u64) {
         reach(&mut self.commits, index, at_us);
     }
 
-    /// A client's command was applied.
+    /// Records that a client's command was applied.
     pub fn applied(&mut self, index: Index, at_us: u64, command: String) {
         self.commands.push_back((index, at_us, command));
         if self.commands.len() > TOLD_MAX {
@@ -64,7 +66,8 @@ impl ToldEntries {
         }
     }
 
-    /// The first command among these entries of a node, which a leader of `term` has replaced.
+    /// Forgets the entries of `node` that the leader of `term` replaced, and returns the first
+    /// command among them.
     pub fn discarded(&mut self, node: NodeId, indexes: &RangeInclusive<Index>, term: Term) -> Option<String> {
         let is_gone = |(holder, entry): &(NodeId, LogEntry)| {
             *holder == node && indexes.contains(&entry.position.index) && entry.position.term < term
@@ -95,7 +98,7 @@ impl ToldEntries {
         self.uncommitted.drain(..self.uncommitted.len().saturating_sub(UNCOMMITTED_MAX));
     }
 
-    /// Takes from a leader's report how far the logs are.
+    /// Records the replication progress from the leader's report.
     pub fn reported(&mut self, view: &ClusterView) {
         self.note_uncommitted(view);
         let Some((leader, status, own)) = view.leader().and_then(|it| Some((it, it.status()?, it.own.as_ref()?)))
@@ -125,7 +128,7 @@ impl ToldEntries {
         self.chains.drain(..too_many);
     }
 
-    /// What of it had been told at a moment.
+    /// Returns the history as it was known at `now_us`.
     #[must_use]
     pub fn until(&self, now_us: u64) -> Self {
         let until = |log: &Reached| log.iter().take_while(|(_, at_us)| *at_us <= now_us).copied().collect::<Reached>();
@@ -142,32 +145,33 @@ impl ToldEntries {
         }
     }
 
-    /// When an entry was committed, if that was told.
+    /// Returns when an entry was committed, if known.
     #[must_use]
     pub fn committed_us(&self, index: Index) -> Option<u64> {
         reached_us(&self.commits, index)
     }
 
-    /// When it was in the leader's log: at the latest, as leaders report now and then.
+    /// Returns when the leader appended an entry. This is an upper bound, because reports are
+    /// periodic.
     #[must_use]
     pub fn proposed_us(&self, index: Index) -> Option<u64> {
-        // It cannot have been later than what is known exactly.
+        // An entry is proposed no later than it is committed, and the commit time is exact.
         Some(reached_us(&self.proposed, index)?.min(self.committed_us(index).unwrap_or(u64::MAX)))
     }
 
-    /// When the leader knew that a node has it on disk: at the latest.
+    /// Returns an upper bound on when the leader learned that `node` had persisted the entry.
     #[must_use]
     pub fn on_disk_us(&self, node: NodeId, index: Index) -> Option<u64> {
         reached_us(self.on_disk.get(&node)?, index)
     }
 
-    /// A fingerprint of the leader's log up to this entry, or to the next one that has one.
+    /// Returns the first known hash of the leader's log at or after `index`.
     #[must_use]
     pub fn chain(&self, index: Index) -> Option<(Index, Digest)> {
         self.chains.get(self.chains.partition_point(|(marked, _)| *marked < index)).copied()
     }
 
-    /// The client's command in an entry, and when it was applied, if that was told.
+    /// Returns an entry's client command and the time at which it was applied, if known.
     #[must_use]
     pub fn command(&self, index: Index) -> Option<(&str, u64)> {
         let found = self.commands.iter().rev().find(|(applied, ..)| *applied == index)?;

@@ -1,7 +1,5 @@
-//! What reaches the console: keys, pasted text, sizes, time, views and observations.
-//!
-//! Kept true: keys are named here once (`c`, `ctrl-d`, `pgdn`), for the action table, the help and the tests alike.
-//! Not here: how a terminal reports them (`input.rs`), what they mean (`action.rs`).
+//! The dashboard's input events, and the key names (`c`, `ctrl-d`, `pgdn`) used in bindings, help
+//! and tests.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,44 +9,39 @@ use super::answers::TerminalFact;
 use super::drills::DrillNews;
 use crate::model::{ClusterView, Observation};
 
-/// Something that the console takes note of.
+/// An event that updates the dashboard's state.
 #[derive(Clone, Debug)]
 pub enum UiEvent {
-    /// A key was pressed.
     Key(Key),
     Mouse(Mouse),
-    /// Text was pasted; it never reaches key bindings.
+    /// Text was pasted. Pasted text never triggers key bindings.
     Paste(String),
-    /// The terminal answered what it was asked at the start.
+    /// The terminal replied to a startup query.
     Terminal(TerminalFact),
-    /// The terminal has this size.
+    /// The terminal was resized.
     Resize {
-        /// Columns of the terminal.
         width: u16,
-        /// Rows of the terminal.
         height: u16,
     },
-    /// Real time since the console started.
     Tick {
         /// Real time since the console started, in milliseconds.
         now_ms: u64,
     },
-    /// The cluster published what it is.
+    /// The session published a new view of the cluster.
     View(Arc<ClusterView>),
-    /// Something happened, or an operation was answered.
+    /// A cluster event occurred, or an operation was answered.
     Observed(Observation),
-    /// The drill that runs tells something.
+    /// The running drill made progress or finished.
     Drill(DrillNews),
-    /// Another theme is in use.
+    /// The active theme changed.
     ThemeChanged {
-        /// Name of the theme.
         name: String,
     },
-    /// The cluster is gone: nothing will be observed any more.
+    /// The session has ended, and no more observations will arrive.
     ClusterGone,
 }
 
-/// What the mouse did, and in which cell, counted from 0.
+/// A mouse event at a zero-based cell position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mouse {
     pub column: u16,
@@ -56,7 +49,7 @@ pub struct Mouse {
     pub action: MouseAction,
 }
 
-/// What the mouse can do.
+/// The kind of a mouse event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MouseAction {
     /// The left button was pressed.
@@ -71,7 +64,7 @@ pub enum MouseAction {
     Down,
 }
 
-/// A key with what was held down.
+/// A key with its modifiers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key {
     pub code: Code,
@@ -82,7 +75,7 @@ pub struct Key {
 /// Keys that a terminal can report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
-    /// One that writes this character (Shift is in the character).
+    /// A character key, with Shift already applied.
     Char(char),
     Enter,
     Esc,
@@ -100,29 +93,30 @@ pub enum Code {
     PageUp,
     PageDown,
     F(u8),
-    /// One that the console has no name for.
+    /// Any other key.
     Other,
 }
 
 impl Key {
-    /// A key without Control or Alt.
+    /// Returns a key without Control or Alt.
     #[must_use]
     pub const fn plain(code: Code) -> Self {
         Self { code, ctrl: false, alt: false }
     }
 
-    /// Whether it inserts a character where text is typed.
+    /// Returns whether the key inserts a character in a text field.
     #[must_use]
     pub const fn is_text(self) -> bool {
         matches!(self, Self { code: Code::Char(_), ctrl: false, alt: false })
     }
 
-    /// Whether an ordinary terminal sends it differently from every other key.
+    /// Returns whether ordinary terminals can send this key distinctly from all other keys.
     #[must_use]
     pub fn can_arrive(self) -> bool {
         match self.code {
             Code::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
-            // After an escape, these start a control sequence.
+            // Alt is sent as ESC, and ESC followed by one of these characters starts a control
+            // sequence.
             Code::Char(c) => !(c.is_control() || self.alt && "[]OPX^_".contains(c)),
             Code::Enter | Code::Backspace => !self.ctrl,
             Code::Esc | Code::Tab | Code::BackTab => !self.ctrl && !self.alt,
@@ -131,7 +125,7 @@ impl Key {
         }
     }
 
-    /// The key that writes `c`.
+    /// Returns the key that writes `c`.
     #[must_use]
     pub const fn char(c: char) -> Self {
         Self::plain(Code::Char(c))
@@ -176,7 +170,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// What was written where a key's name was expected.
+/// The error for an invalid key name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a valid key: write a character, or one of enter, esc, tab, space, up, pgdn, \

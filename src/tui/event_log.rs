@@ -11,36 +11,35 @@ use crate::raft::{NodeId, Term};
 /// How many events are kept.
 pub const EVENTS_KEPT: usize = 4000;
 
-/// A line of the events panel. Its texts are clean.
+/// A line of the events pane. All of its text is sanitized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventLine {
-    /// Rises by one with each line.
+    /// The line's sequence number.
     pub serial: u64,
-    /// Cluster time in microseconds; where it is `earlier`, how long that was before this session.
+    /// The cluster time in microseconds. If `earlier` is set, the time counts backward from the
+    /// session's start.
     pub at_us: u64,
-    /// By the clock of this machine, in microseconds since 1970, where that is known.
+    /// The local wall-clock time in microseconds since the Unix epoch, if known.
     pub unix_us: Option<u64>,
-    /// It happened before this session, as a node's journal says.
+    /// Whether the event predates this session and was read from a node's journal.
     pub earlier: bool,
-    /// When the last event happened that it stands for.
+    /// The time of the last event merged into this line.
     pub last_us: u64,
     pub node: Option<NodeId>,
-    /// The sentence to show.
     pub text: String,
-    /// The same in plain words, if the event is a milestone.
+    /// A plain-language version of `text`, if the event is a milestone.
     pub milestone: Option<String>,
-    /// Why it happened, if known.
+    /// The cause of the event, if known.
     pub cause: Option<String>,
-    /// How it stands out.
     pub tone: Tone,
-    /// What is done all the time.
+    /// The kind of recurring event, if this line can be merged with similar ones.
     pub routine: Option<Routine>,
-    /// How many events it stands for.
+    /// The number of events merged into this line.
     pub times: u64,
 }
 
 impl EventLine {
-    /// What came of an operation of this console; `text` is clean.
+    /// Creates a line for the answer to an operation. `text` must be sanitized.
     #[must_use]
     pub fn answer(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone, is_milestone: bool) -> Self {
         let asked = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
@@ -61,44 +60,45 @@ impl EventLine {
     }
 }
 
-/// What is done all the time.
+/// A kind of recurring event, whose repetitions are merged into one line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routine {
     Committed,
     Applied,
-    /// A node looks for a leader in vain, in this term.
+    /// An unsuccessful election attempt in the given term.
     Vain(Vain, Term),
 }
 
 impl Routine {
-    /// Whether a working cluster does it.
+    /// Returns whether the event is part of normal operation.
     #[must_use]
     pub const fn is_work(self) -> bool {
         matches!(self, Self::Committed | Self::Applied)
     }
 }
 
-/// Routine events of this much cluster time, in microseconds, become one line: a load must not wash away what matters.
+/// Commits or applies less than this many microseconds apart are merged, so that a load does not
+/// bury other events.
 const ROUTINE_US: u64 = 300_000;
 
-/// What a node does in vain it does again after an election timeout.
+/// The merge window for failed election attempts, which repeat after each election timeout.
 const VAIN_US: u64 = 1_000_000;
 
-/// So many lines of routine may lie between two that become one: some of each node.
+/// How many recent lines are searched for a merge candidate. This allows a few lines per node.
 const BETWEEN_MAX: usize = 32;
 
-/// What happened, newest last; the oldest fall out.
+/// A bounded log of events that drops its oldest lines.
 #[derive(Clone, Debug, Default)]
 pub struct Events {
     /// The lines, the oldest first.
     pub lines: VecDeque<EventLine>,
     /// The serial number of the next line.
     pub next_serial: u64,
-    /// `None`: the newest are shown. Otherwise which line is on top and which is selected.
+    /// The scroll position and selection, or `None` to follow the newest events.
     pub at: Option<EventsAt>,
-    /// What nodes' journals said that is among the lines.
+    /// The journal events from before this session that `lines` already includes.
     pub before: Arc<Before>,
-    /// No line is dropped. A replay sets this, because its recording is bounded already.
+    /// Disables the size limit. A replay sets this, because its recording is already bounded.
     pub keeps_all: bool,
 }
 
@@ -121,7 +121,7 @@ impl BranchComparison {
     }
 }
 
-/// A place in the events that does not move when more happens.
+/// A position in the event log that stays fixed as new events arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventsAt {
     /// Serial number of the top line.
@@ -131,9 +131,10 @@ pub struct EventsAt {
 }
 
 impl Events {
-    /// Appends a line, numbered.
+    /// Appends a line and assigns its serial number.
     ///
-    /// Routine joins a line of its kind just before, if nothing else happened since.
+    /// A recurring event is merged into a recent line of the same kind, unless a non-recurring
+    /// event came in between.
     pub fn push(&mut self, line: EventLine) {
         if let Some(routine) = line.routine {
             let within = if routine.is_work() { ROUTINE_US } else { VAIN_US };
@@ -149,7 +150,8 @@ impl Events {
             let recent = self.lines.iter_mut().rev().take_while(passes).take(most);
             if let Some(earlier) = recent.into_iter().find(joins) {
                 (earlier.times, earlier.last_us) = (earlier.times + 1, line.at_us);
-                // Work is shown as it goes on; other lines stay what and when they were, so that their order is true.
+                // Commits and applies show the latest event. Other lines keep their first text and
+                // time, which preserves their order.
                 if routine.is_work() {
                     *earlier = EventLine { serial: earlier.serial, times: earlier.times, ..line };
                 }
@@ -169,8 +171,8 @@ impl Events {
         }
     }
 
-    /// Puts what happened before this session below everything, in place of what was known of it; the oldest first. Returns by
-    /// how much the serial numbers of all other lines have changed.
+    /// Replaces the lines from before this session with `earlier`, which is sorted oldest first.
+    /// Returns the shift in the serial numbers of the other lines.
     pub fn set_earlier(&mut self, earlier: Vec<EventLine>) -> i64 {
         let known = self.lines.iter().take_while(|line| line.earlier).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);
@@ -198,7 +200,7 @@ impl Events {
         self.lines.back().map(|line| line.serial)
     }
 
-    /// The line with this serial number.
+    /// Returns the line with this serial number.
     #[must_use]
     pub fn line(&self, serial: u64) -> Option<&EventLine> {
         // Going back in time leaves gaps in the serial numbers.

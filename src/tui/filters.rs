@@ -1,4 +1,4 @@
-//! The user's choice of columns, order, filters and pinned rows.
+//! The column names of the node table, and the word matching that all filters use.
 
 use super::event_log::EventLine;
 use crate::raft::NodeId;
@@ -39,12 +39,12 @@ pub enum NodeOrder {
     Id,
     /// The leader, then nodes that are missing or not trusted, then the others.
     TroubleFirst,
-    /// Those that lack the most first.
+    /// Sorted by lag, largest first.
     Lag,
 }
 
 impl NodeOrder {
-    /// What it is called in the frame of the table; nothing for the usual one.
+    /// Returns the label shown in the table's frame, which is empty for the default order.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -54,7 +54,7 @@ impl NodeOrder {
         }
     }
 
-    /// The one after it.
+    /// Returns the next sort order in the cycle.
     #[must_use]
     pub const fn next(self) -> Self {
         match self {
@@ -81,7 +81,7 @@ pub struct Pins {
     pub events: Vec<EventLine>,
 }
 
-/// Whether a text has all words of a filter, in letters of any size.
+/// Returns whether `text` contains every word of `filter`, ignoring case.
 #[must_use]
 pub fn fits(filter: &str, text: &str) -> bool {
     let text = text.to_lowercase();

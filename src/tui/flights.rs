@@ -1,20 +1,20 @@
-//! The messages in the picture.
+//! The animated messages in the cluster diagram.
 //!
-//! Every message that is drawn was sent, but not every one that was sent is drawn. Heartbeats and the entries of a load are sampled,
-//! and retries that cannot arrive are left out. At real pace nothing is drawn.
+//! Only real messages are drawn, but not all of them. Heartbeats and the entries of a load are
+//! sampled, and retries that cannot arrive are omitted. Nothing is drawn at real-time speed.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::model::{ClusterView, SentMessage};
 use crate::raft::{Index, MessageKind, NodeId};
 
-/// How long a message is drawn at least and at most, in milliseconds of real time.
+/// The minimum and maximum duration of a message's animation, in milliseconds of real time.
 const SEEN_MS: (u64, u64) = (400, 1_200);
-/// How long a message is drawn that does not arrive.
+/// The duration of a lost message's animation.
 const LOST_MS: u64 = 900;
-/// How long a sample of a steady stream is drawn.
+/// The duration of the animation of a sampled heartbeat or load entry.
 const SAMPLE_MS: u64 = 1_600;
-/// The most messages on the screen. The oldest are dropped.
+/// The maximum number of messages on the screen. The oldest are dropped.
 const FLIGHTS_MAX: usize = 48;
 
 /// A message on the screen.
@@ -29,14 +29,14 @@ pub struct Flight {
 }
 
 impl Flight {
-    /// How far it has come: 0 at its sender, 1 at its receiver.
+    /// Returns the message's progress, from 0 at the sender to 1 at the receiver.
     #[must_use]
     pub fn part(&self) -> f64 {
         let part = self.age_ms as f64 / self.lasts_ms.max(1) as f64;
         if self.is_lost() { part.min(0.5) } else { part.min(1.0) }
     }
 
-    /// Whether it does not arrive, and has come as far as it gets.
+    /// Returns whether the message is lost and has reached the end of its animation path.
     #[must_use]
     pub fn has_vanished(&self) -> bool {
         self.is_lost() && self.age_ms * 2 >= self.lasts_ms
@@ -78,7 +78,7 @@ impl Flights {
         }
     }
 
-    /// The messages that were in flight at the moment of a view, each where it was.
+    /// Returns the messages that were in flight at the time of `view`, at their positions then.
     #[must_use]
     pub fn at(view: &ClusterView) -> Self {
         let flight = |(from, message): (NodeId, SentMessage)| {
@@ -120,7 +120,7 @@ impl Flights {
         self.drawn.retain(|flight| flight.age_ms < flight.lasts_ms);
     }
 
-    /// The oldest first.
+    /// Returns the messages, oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Flight> {
         self.drawn.iter()
     }
@@ -136,7 +136,7 @@ fn sent(view: &ClusterView) -> impl Iterator<Item = (NodeId, SentMessage)> {
     running.flat_map(|node| node.sent.iter().map(|message| (node.id, *message)))
 }
 
-/// Whether a message is a heartbeat, or a reply that confirms nothing beyond `confirmed`.
+/// Returns whether a message is a heartbeat, or a reply that confirms nothing beyond `confirmed`.
 fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
     message.kind == MessageKind::Heartbeat
         || message.kind == MessageKind::AppendEntriesReply
@@ -144,12 +144,12 @@ fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
             && message.index <= confirmed
 }
 
-/// Cluster time in real time.
+/// Converts microseconds of cluster time to milliseconds of real time.
 fn real_ms(view: &ClusterView, us: u64) -> u64 {
     us * u64::from(view.pace.real) / u64::from(view.pace.cluster.max(1)) / 1_000
 }
 
-/// What a message says, in words for people who do not know the protocol.
+/// Describes a message for readers who do not know the protocol.
 #[must_use]
 pub fn meaning(message: &SentMessage) -> String {
     let says = |yes: &str, no: &str, neither: &str| match message.is_success {

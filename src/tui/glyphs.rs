@@ -1,18 +1,19 @@
-//! The signs that the console draws with: one set for most terminals, one of ASCII only.
+//! The dashboard's symbols, in a Unicode set and an ASCII set.
 //!
-//! Kept true: each takes one cell; none is an emoji; each state differs in its sign or word, never by colour alone.
+//! Each symbol is one cell wide, and none is an emoji. States always differ by symbol or text,
+//! never by color alone.
 
 use std::borrow::Cow;
 
 use crate::model::{NodeView, RunState};
 use crate::raft::Role;
 
-/// A set of signs.
+/// A set of symbols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Glyphs {
     pub leader: &'static str,
     pub follower: &'static str,
-    /// A node that gets the log and does not vote.
+    /// A non-voting member.
     pub learner: &'static str,
     pub candidate: &'static str,
     pub pre_candidate: &'static str,
@@ -20,7 +21,7 @@ pub struct Glyphs {
     pub halted: &'static str,
     pub starting: &'static str,
     pub paused: &'static str,
-    /// A node of which nothing is heard.
+    /// An unreachable node, or one whose role is unknown.
     pub unheard: &'static str,
     pub quarantined: &'static str,
     pub unknown: &'static str,
@@ -31,7 +32,7 @@ pub struct Glyphs {
     pub ellipsis: &'static str,
     pub separator: &'static str,
     pub dot: &'static str,
-    /// A heartbeat on its way.
+    /// A heartbeat in flight.
     pub beat: &'static str,
     pub running: &'static str,
     pub stopped: &'static str,
@@ -45,17 +46,17 @@ pub struct Glyphs {
     pub focus_corners: [&'static str; 4],
     pub good: &'static str,
     pub bad: &'static str,
-    /// From the lowest bar to the highest.
+    /// Bar chart levels, from lowest to highest.
     pub levels: [&'static str; 8],
     pub up: &'static str,
     pub below: &'static str,
-    /// Something lies to the left of what is shown …
+    /// Points to content beyond the left edge.
     pub before: &'static str,
-    /// … or to the right.
+    /// Points to content beyond the right edge.
     pub after: &'static str,
 }
 
-/// For most terminals.
+/// The default symbols.
 pub const UNICODE: Glyphs = Glyphs {
     leader: "★",
     follower: "○",
@@ -96,7 +97,7 @@ pub const UNICODE: Glyphs = Glyphs {
     after: "›",
 };
 
-/// For terminals and fonts that have nothing else.
+/// The symbols for terminals and fonts without Unicode support.
 pub const ASCII: Glyphs = Glyphs {
     leader: "*",
     follower: "o",
@@ -138,13 +139,14 @@ pub const ASCII: Glyphs = Glyphs {
 };
 
 impl Glyphs {
-    /// The set for a state.
+    /// Returns the ASCII set or the Unicode set.
     #[must_use]
     pub const fn of(ascii: bool) -> &'static Self {
         if ascii { &ASCII } else { &UNICODE }
     }
 
-    /// A sentence in this set: signs of the narrator that ASCII lacks are spelt out. Keys and values stay as they are.
+    /// In the ASCII set, replaces the dashboard's Unicode punctuation and arrows with ASCII. Other
+    /// characters are unchanged.
     #[must_use]
     pub fn spell<'a>(&self, text: &'a str) -> Cow<'a, str> {
         if self.ellipsis == UNICODE.ellipsis || text.is_ascii() {
@@ -170,15 +172,15 @@ impl Glyphs {
         Cow::Owned(out)
     }
 
-    /// The bar for a part of the highest, from 0 to 1.
+    /// Returns the bar symbol for a fraction between 0 and 1.
     #[must_use]
     pub fn level(&self, part: f64) -> &'static str {
         let last = self.levels.len() - 1;
-        // Never beyond the last: what is no number is 0.
+        // Clamp the index to the valid range. NaN becomes 0.
         self.levels[((part * last as f64).round().max(0.0) as usize).min(last)]
     }
 
-    /// The sign of a node.
+    /// Returns the symbol for a node's role or run state.
     #[must_use]
     pub fn node(&self, node: &NodeView) -> &'static str {
         match (&node.run_state, node.role) {
@@ -197,11 +199,11 @@ impl Glyphs {
     }
 }
 
-/// Terminals that have no more than ASCII, or a font of 256 signs, by the beginning of their name.
+/// `TERM` prefixes of terminals that are limited to ASCII or to a 256-character font.
 const PLAIN_TERMINALS: [&str; 7] = ["vt", "ansi", "linux", "cons25", "sun", "wy", "pcansi"];
 
-/// Whether these signs can be shown: the locale writes text as UTF-8, and the terminal is none of the old ones. `look` finds
-/// variables of the environment.
+/// Returns whether the locale uses UTF-8 and the terminal supports Unicode. `look` reads an
+/// environment variable.
 #[must_use]
 pub fn has_unicode(look: impl Fn(&str) -> Option<String>) -> bool {
     let term = look("TERM").unwrap_or_default();

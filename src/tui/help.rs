@@ -1,8 +1,7 @@
-//! What the help finds: keys, operations that are typed, signs, and words.
+//! The searchable help panel. Enter runs the selected entry.
 //!
-//! Kept true: keys come from the table of actions, operations from the grammar, words from `docs/reference/glossary.md`; nothing is
-//! described twice.
-//! Not here: the list on the screen (`view/help.rs`), running what was chosen (`update/overlay.rs`).
+//! The entries come from the action table, the grammar and `docs/reference/glossary.md`, so nothing
+//! is described twice.
 
 use std::borrow::Cow;
 
@@ -11,15 +10,15 @@ use super::glyphs::Glyphs;
 use super::keymap::Keymap;
 use super::state::State;
 
-/// Something that the help describes.
+/// An entry in the help.
 #[derive(Clone, Debug)]
 pub enum HelpEntry {
     Key(&'static Row),
-    /// An operation: how it is typed, and what it does.
+    /// An operation's syntax and description.
     Operation(&'static str, Cow<'static, str>),
-    /// A sign on the screen, and what it means.
+    /// A symbol and its meaning.
     Sign(&'static str, &'static str),
-    /// A word of the glossary, and what it means.
+    /// A glossary term and its definition.
     Word(&'static str, &'static str),
 }
 
@@ -39,7 +38,7 @@ const ORDER: [Context; 12] = [
     Context::Overlay,
 ];
 
-/// The keys with which the help opens.
+/// The actions listed first in the help.
 const MAIN: [BrowseAction; 10] = {
     use BrowseAction::{Clock, Command, Crash, Digit, Heal, Load, Partition, Restart, Submit, Why};
     [Digit, Crash, Restart, Partition, Heal, Submit, Load, Clock, Why, Command]
@@ -52,7 +51,7 @@ fn main_place(row: &Row) -> Option<usize> {
 const GLOSSARY: &str = include_str!("../../docs/reference/glossary.md");
 
 impl HelpEntry {
-    /// The heading under which it stands.
+    /// Returns the heading under which the entry is listed.
     #[must_use]
     pub fn heading(&self) -> &'static str {
         match self {
@@ -64,7 +63,7 @@ impl HelpEntry {
         }
     }
 
-    /// What is searched.
+    /// Returns the text that a search matches against.
     fn text(&self) -> String {
         match self {
             Self::Key(row) => format!("{} {} {}", row.name, row.help, row.context.title()),
@@ -109,7 +108,7 @@ fn signs(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
     ]
 }
 
-/// The first table of the glossary, which has the words on the screen.
+/// Returns the terms and definitions of the glossary's first table, which covers the dashboard.
 fn words() -> impl Iterator<Item = (&'static str, &'static str)> {
     let rows =
         GLOSSARY.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|')).skip(2);
@@ -119,7 +118,7 @@ fn words() -> impl Iterator<Item = (&'static str, &'static str)> {
     })
 }
 
-/// All that matches what was typed: every word, in what is described or as its key.
+/// Returns the entries that match every word of `filter`, by description or by key.
 #[must_use]
 pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Row| {
@@ -148,11 +147,11 @@ pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let mut found: Vec<HelpEntry> = all.filter(fits).collect();
     found.sort_by_key(|found| match found {
         HelpEntry::Key(row) if let Some(place) = main_place(row) => place,
-        // A search puts what can be run first, unless it names a word.
+        // Glossary terms that match by name rank directly after the main keys.
         HelpEntry::Word(word, _) if word.contains(filter.trim()) => MAIN.len(),
         _ => MAIN.len() + 1,
     });
-    // A key typed by itself means that key, before all that merely has the letter in its words.
+    // If the filter is exactly a key, rank that key's action above all text matches.
     found.sort_by_key(|found| !(wanted.len() == 1 && found.has_key(&state.keymap, filter.trim())));
     found
 }

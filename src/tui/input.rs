@@ -1,83 +1,82 @@
-//! What a terminal sends, byte by byte, as keys and pasted text.
+//! Parses the terminal's byte stream into keys, mouse events, pasted text and replies to queries.
 //!
-//! A terminal sends more than keys: answers to questions that another program asked (OSC, DCS, CSI), reports of a mouse
-//! that another program left on, and keys as sequences of bytes. Over a slow line all of them arrive in pieces, and a key
-//! that means something must never be made of a piece. So whole sequences are read, what is no key is dropped, and a lone
-//! escape is the key Esc only when nothing has followed it for a moment.
-//!
-//! Kept true: no byte of a sequence acts as a key, however it is cut; a sequence that never ends does not hold the keyboard.
-//! Not here: the terminal (`terminal.rs`), what keys mean (`keymap.rs`).
+//! Escape sequences can arrive in pieces over a slow connection, and may be replies to another
+//! program's queries. The parser therefore reads whole sequences and drops unknown ones, so that no
+//! fragment acts as a key. A lone ESC counts as the Esc key only after a short timeout. An
+//! unterminated sequence also times out, so it cannot block the keyboard.
 
 use super::answers::{self, TerminalFact};
 use super::event::{Code, Key, Mouse, MouseAction, UiEvent};
 
-/// How long an escape waits for what follows it.
+/// How long to wait after ESC for the rest of a sequence.
 const ESCAPE_MS: u64 = 100;
 
-/// For how long after it was taken for a key something may still turn out to be the rest of its sequence.
+/// How long after a reported Esc key the following bytes may still be parsed as a delayed sequence.
 const LATE_MS: u64 = 1_000;
 
-/// The longest silence within a sequence, and the longest time that one may take.
+/// The maximum pause within an escape sequence, and the maximum duration of a sequence.
 const SILENCE_MS: u64 = 1_000;
 const SEQUENCE_MS: u64 = 5_000;
 
-/// The longest silence within a paste, and most bytes of one; what is beyond is dropped.
+/// The maximum pause within a paste, and the maximum paste size. Excess bytes are dropped.
 const PASTE_SILENCE_MS: u64 = 5_000;
 const PASTE_MAX: usize = 1 << 20;
 
-/// So much of an answer is looked at.
+/// The maximum number of bytes kept from an OSC or DCS string.
 const TEXT_MAX: usize = 64;
 
-/// What ends a paste.
+/// The terminator of a bracketed paste.
 const PASTE_END: &[u8] = b"\x1b[201~";
 
 const ESC: u8 = 0x1b;
 
-/// Where in a sequence the bytes are.
+/// The parser's position within an escape sequence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum Within {
     #[default]
     Nothing,
-    /// In a character of several bytes.
+    /// Inside a multi-byte UTF-8 character.
     Character { left: usize, bytes: Vec<u8> },
     /// After an escape.
     Escape,
-    /// `ESC [`, and what came of it so far.
+    /// After `ESC [`, with the bytes read so far.
     Csi(Vec<u8>),
-    /// `ESC O`.
+    /// After `ESC O`.
     Ss3,
-    /// Two escapes: Esc twice, or Alt with a key that is a sequence, as iTerm2 and rxvt send it.
+    /// After two ESC bytes. This is either Esc pressed twice, or Alt with a special key in iTerm2
+    /// and rxvt.
     TwoEscapes,
-    /// `ESC [ M`: so many bytes of an old mouse report follow.
+    /// Inside a legacy mouse report (`ESC [ M`), with the number of remaining bytes.
     Mouse(u8),
-    /// OSC, DCS and their like, up to BEL or `ESC \`, and how it began.
+    /// Inside an OSC, DCS or similar string, which ends with BEL or `ESC \`.
     Text { escaped: bool, text: Vec<u8> },
-    /// Between the marks of a paste.
+    /// Inside a bracketed paste.
     Paste(Vec<u8>),
 }
 
-/// Reads what a terminal sends.
+/// An incremental parser for terminal input.
 #[derive(Debug, Default)]
 pub struct TerminalInput {
     within: Within,
     begun_ms: u64,
     last_ms: u64,
-    /// When a lone escape was taken for a key.
+    /// When a lone ESC was last reported as the Esc key.
     escaped_ms: Option<u64>,
-    /// The sequence began with this key, if nothing follows it.
+    /// A byte that may start a sequence, and is reported as a key if nothing follows.
     maybe: Option<u8>,
-    /// The terminal was asked, and has not answered the last question.
+    /// Whether replies to the startup queries are still expected.
     asked: bool,
 }
 
 impl TerminalInput {
-    /// The same after [`answers::QUESTIONS`]: where the cursor is counts as an answer, until the last one is here.
+    /// Creates a parser that expects replies to the startup queries, including a cursor position
+    /// report.
     #[must_use]
     pub fn of_asked() -> Self {
         Self { asked: true, ..Self::default() }
     }
 
-    /// Takes bytes that arrived at this time; what they mean is added to `events`.
+    /// Parses bytes that arrived at `now_ms`, and appends the resulting events to `events`.
     pub fn read(&mut self, bytes: &[u8], now_ms: u64, events: &mut Vec<UiEvent>) {
         self.pass(now_ms, events);
         for byte in bytes {
@@ -86,7 +85,7 @@ impl TerminalInput {
         }
     }
 
-    /// When [`pass`](Self::pass) has something to decide, if nothing arrives before.
+    /// Returns when the current sequence times out, unless more bytes arrive.
     #[must_use]
     pub fn due_ms(&self) -> Option<u64> {
         match self.within {
@@ -98,7 +97,7 @@ impl TerminalInput {
         }
     }
 
-    /// Time has passed: a sequence that has not gone on in time is over.
+    /// Ends the current sequence if it has timed out.
     pub fn pass(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
         if self.due_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return;
@@ -124,7 +123,7 @@ impl TerminalInput {
     }
 
     fn take(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
-        // A second byte: the first was the rest of a sequence, and no key.
+        // Another byte has arrived, so the ambiguous byte was part of a sequence.
         self.maybe = None;
         match std::mem::take(&mut self.within) {
             Within::Nothing => self.first(byte, now_ms, events),
@@ -137,7 +136,7 @@ impl TerminalInput {
                     self.within = Within::Character { left: left - 1, bytes };
                 } else if let Some(c) = str::from_utf8(&bytes).ok().and_then(|text| text.chars().next()) {
                     match c {
-                        // The controls of eight bits, written as characters.
+                        // These are C1 control codes, encoded as UTF-8.
                         '\u{80}'..='\u{9f}' => self.control(c as u8, now_ms),
                         c => events.push(key(Code::Char(c))),
                     }
@@ -186,11 +185,11 @@ impl TerminalInput {
     fn after_escape(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         match byte {
             ESC => self.begin(Within::TwoEscapes, now_ms),
-            // The Linux console.
+            // The Linux console sends Shift-Tab as ESC followed by Tab.
             b'\t' => events.push(key(Code::BackTab)),
             _ if self.introduce(byte, now_ms) => {}
             _ => {
-                // A character with Alt.
+                // ESC followed by a character means Alt with that character.
                 let before = events.len();
                 self.first(byte, now_ms, events);
                 if let Some(UiEvent::Key(key)) = events.get_mut(before) {
@@ -207,12 +206,12 @@ impl TerminalInput {
         self.after_escape(byte, now_ms, events);
     }
 
-    /// A byte outside of any sequence.
+    /// Handles a byte outside any sequence.
     fn first(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_MS);
         if late && self.introduce(byte, now_ms) {
-            // Esc was pressed, and then this key; or both begin a sequence that was slow. Of all bytes that begin one, only
-            // `P` is a key that means something right after Esc.
+            // This is either a key pressed after Esc, or the rest of a slow sequence. Among the
+            // bytes that start a sequence, only `P` is also a bound key.
             self.maybe = (byte == b'P').then_some(byte);
             return;
         }
@@ -234,17 +233,18 @@ impl TerminalInput {
                 };
                 self.begin(Within::Character { left, bytes: vec![byte] }, now_ms);
             }
-            // No text begins so.
+            // The remaining bytes cannot start a UTF-8 character.
             _ => {}
         }
     }
 
-    /// A control of eight bits is an escape and another byte.
+    /// Handles a C1 control code, which is equivalent to ESC followed by `byte - 0x40`.
     fn control(&mut self, byte: u8, now_ms: u64) {
         self.introduce(byte - 0x40, now_ms);
     }
 
-    /// Begins the sequence that this byte begins after an escape, if it is one of those.
+    /// Starts the sequence that `byte` introduces after ESC. Returns `false` if there is no such
+    /// sequence.
     fn introduce(&mut self, byte: u8, now_ms: u64) -> bool {
         let within = match byte {
             b'[' => Within::Csi(Vec::new()),
@@ -261,7 +261,8 @@ impl TerminalInput {
         match byte {
             ESC => self.begin(Within::Escape, now_ms),
             0x18 | 0x1a => {}
-            // rxvt ends shifted keys with `$`. In a report, `$` follows two numbers and is not the end.
+            // rxvt ends shifted keys with `$`. In a report, `$` follows two numbers and is not the
+            // end.
             b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
             b'[' if bytes.len() == 1 => self.within = Within::Csi(bytes),
@@ -280,18 +281,18 @@ impl TerminalInput {
     }
 }
 
-/// What a text says that began with this; `None` for other than answers.
+/// Parses a completed control string. Returns `None` unless the string replies to a startup query.
 fn said(text: &[u8]) -> Option<UiEvent> {
     text.strip_prefix(b"]").and_then(answers::of_command).map(UiEvent::Terminal)
 }
 
-/// The key that a control sequence means, from what follows `ESC [`; `None` for reports and answers.
+/// Parses the bytes after `ESC [` as a key or mouse event. Returns `None` for terminal reports.
 fn sequence(bytes: &[u8]) -> Option<UiEvent> {
     let (end, parameters) = bytes.split_last()?;
     if let Some((b'<', numbers)) = parameters.split_first() {
         return (*end == b'M').then(|| mouse(numbers)).flatten();
     }
-    // Only numbers: answers begin with `?`, `>` or `<`, or have something else in them.
+    // Keys have only numeric parameters. Anything else is a terminal report.
     if !parameters.iter().all(|byte| byte.is_ascii_digit() || b";:".contains(byte)) {
         return None;
     }
@@ -299,7 +300,7 @@ fn sequence(bytes: &[u8]) -> Option<UiEvent> {
     let numbers: Vec<Vec<u32>> =
         text.split(';').map(|part| part.split(':').map(|number| number.parse().unwrap_or(0)).collect()).collect();
     let number = |at: usize, sub: usize| numbers.get(at).and_then(|part| part.get(sub)).copied().unwrap_or(0);
-    // 3 is the release of a key.
+    // Event type 3 is a key release.
     if number(1, 1) == 3 {
         return None;
     }
@@ -307,7 +308,7 @@ fn sequence(bytes: &[u8]) -> Option<UiEvent> {
     let code = match end {
         b'Z' => Code::BackTab,
         b'P' | b'Q' | b'S' if first <= 1 => Code::F(1 + end - b'P'),
-        // With numbers it is where the cursor is.
+        // With parameters, `R` is a cursor position report instead of F3.
         b'R' if parameters.is_empty() => Code::F(3),
         b'~' if first == 27 => {
             modifiers = number(1, 0);
@@ -334,7 +335,7 @@ fn sequence(bytes: &[u8]) -> Option<UiEvent> {
     Some(UiEvent::Key(Key { code, ctrl: held & 4 == 4, alt: held & 2 == 2 }))
 }
 
-/// What the mouse did: the button, and the cell counted from 1.
+/// Parses an SGR mouse report, which holds the button and a one-based cell position.
 fn mouse(numbers: &[u8]) -> Option<UiEvent> {
     let mut numbers = str::from_utf8(numbers).ok()?.split(';').map(|number| number.parse::<u16>().ok());
     let (button, column, row) = (numbers.next()??, numbers.next()??, numbers.next()??);
@@ -349,7 +350,7 @@ fn mouse(numbers: &[u8]) -> Option<UiEvent> {
     Some(UiEvent::Mouse(Mouse { column: column.checked_sub(1)?, row: row.checked_sub(1)?, action }))
 }
 
-/// A key that is told by its character.
+/// Returns the key for a Unicode code point.
 fn character(number: u32) -> Option<Code> {
     match char::from_u32(number)? {
         '\r' => Some(Code::Enter),

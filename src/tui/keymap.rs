@@ -1,7 +1,6 @@
-//! From a key to an action, by the table of actions and by what a person has changed.
+//! Maps keys to actions, applying the user's overrides to the action table.
 //!
-//! Kept true: a key that a person gives to an action is taken from the others of the same context.
-//! Not here: the actions and their usual keys (`action.rs`), how a terminal sends keys (`input.rs`).
+//! A key that the user binds to an action is removed from the other actions of the same context.
 
 use std::borrow::Cow;
 
@@ -9,7 +8,7 @@ use super::action::{Action, BrowseAction, Context, Row, TABLE};
 use super::event::Key;
 use crate::util::text::{nearest, sanitize_str};
 
-/// What a key means.
+/// The result of looking up a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyMatch {
     /// The keys start this action.
@@ -34,7 +33,7 @@ fn clash(one: &Row, other: &Row) -> bool {
     one.context == other.context || [one.context, other.context].contains(&Context::Everywhere)
 }
 
-/// As the table writes it.
+/// Normalizes a key sequence to the spelling of the action table.
 fn normal(keys: &str) -> Result<String, String> {
     let parts: Vec<String> = keys
         .split_whitespace()
@@ -48,7 +47,8 @@ fn normal(keys: &str) -> Result<String, String> {
 }
 
 impl Keymap {
-    /// The usual keys, but for these actions. An error names the action and says why.
+    /// Creates the default keymap with `changes` applied. An error holds the action's name and a
+    /// message.
     pub fn with(changes: &[(&str, Vec<String>)]) -> Result<Self, (String, String)> {
         let mut map = Self::default();
         let mut changed: Vec<(usize, Vec<String>)> = Vec::new();
@@ -83,7 +83,8 @@ impl Keymap {
         Ok(map)
     }
 
-    /// The first problem that the user's keys for this action cause, given all the actions that were `changed`.
+    /// Returns the first problem that the user's keys for this action cause, given all the actions
+    /// that were `changed`.
     #[must_use]
     pub fn problem(&self, action: &str, changed: &[&str]) -> Option<String> {
         let (row, bindings) = self.rows().find(|(row, _)| row.name == action)?;
@@ -119,13 +120,13 @@ impl Keymap {
         TABLE.iter().zip(self.0.iter().map(Vec::as_slice))
     }
 
-    /// The keys of an action.
+    /// Returns the keys of an action.
     #[must_use]
     pub fn keys(&self, row: &Row) -> &[Cow<'static, str>] {
         self.rows().find(|(known, _)| known.name == row.name).map_or(&[], |(_, keys)| keys)
     }
 
-    /// The keys of an action as hints and the help show them.
+    /// Returns the keys of an action as hints and the help show them.
     #[must_use]
     pub fn shown(&self, row: &Row) -> Cow<'static, str> {
         let keys = self.keys(row);
@@ -136,14 +137,14 @@ impl Keymap {
         }
     }
 
-    /// The key of an action, as a sentence names it.
+    /// Returns the first key of an action, for use in messages.
     #[must_use]
     pub fn key_of(&self, action: BrowseAction) -> &str {
         let keys = self.rows().find(|(row, _)| row.action == Action::Browse(action)).map(|(_, keys)| keys);
         keys.and_then(|keys| keys.first()).map_or("(no key)", |key| if key == "space" { "Space" } else { key })
     }
 
-    /// Looks a key up in a context, and in that of all contexts.
+    /// Looks up a key among the bindings of `context` and the global bindings.
     #[must_use]
     pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
@@ -157,13 +158,13 @@ impl Keymap {
         if here().any(|(_, keys)| keys.iter().any(|keys| starts(keys))) { KeyMatch::Prefix } else { KeyMatch::Nothing }
     }
 
-    /// Whether a key stands for this action on the main screen.
+    /// Returns whether a key stands for this action on the main screen.
     #[must_use]
     pub fn means(&self, key: Key, action: BrowseAction) -> bool {
         self.look_up(Context::Browse, key) == KeyMatch::Action(Action::Browse(action))
     }
 
-    /// The keys that can follow a prefix, and their actions.
+    /// Returns the keys that can follow a prefix, and their actions.
     #[must_use]
     pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Row)> {
         let prefix = format!("{prefix} ");

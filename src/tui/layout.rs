@@ -1,9 +1,7 @@
-//! Where each panel is: one pure function of the size and the state.
+//! Computes the area of each panel from the terminal size and the state.
 //!
-//! The views draw into these rectangles and `update` scrolls by them, so both agree.
-//!
-//! Kept true: panels keep their places within a class of sizes; every rectangle lies within the screen.
-//! Not here: what is drawn in them (`view/`).
+//! Drawing, scrolling and mouse handling all use these areas, so they agree. Every area lies within
+//! the screen, and panels keep their positions within a size class.
 
 use crate::model::{Hosting, NodeView};
 use ratatui::layout::Rect;
@@ -11,45 +9,44 @@ use ratatui::layout::Rect;
 use super::elements::Pane;
 use super::state::State;
 
-/// Forms of the screen, by its size.
+/// The size class of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
     /// Below 40x10: one line.
     Line,
     /// Below 60x16: one pane and the verdict.
     Single,
-    /// Header, verdict, panes, key hints.
+    /// The full dashboard, with header, verdict, panes and key hints.
     Full,
 }
 
-/// The rectangles of the screen. An empty one is not drawn.
+/// The area of each panel. Panels with an empty area are not drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Areas {
-    /// Form of the screen.
     pub class: Class,
-    /// Panes have borders all round, not only a rule above.
+    /// Whether panes have a full border instead of only a top line.
     pub boxed: bool,
-    /// Who leads, how many are up.
+    /// The first header line, which shows the leader and the number of running nodes.
     pub header: Rect,
     /// The second line of the header, which only an attached console has.
     pub verdict: Rect,
-    /// The log continues the rows of the table of nodes, within one frame.
+    /// Whether the node table and the log share one frame and the same rows.
     pub is_joined: bool,
     pub tour: Rect,
-    /// A short message, what is wrong, or a tip.
+    /// The line for toasts, problems and tips.
     pub notice: Rect,
     pub nodes: Rect,
-    /// The nodes as a picture, above their table or in its place.
+    /// The cluster diagram, which is above the node table or replaces it.
     pub picture: Rect,
     pub log: Rect,
-    /// What the entries of the log hold, while it is zoomed.
+    /// The list of entries below the zoomed log.
     pub contents: Rect,
-    /// Who leads, in large letters, while the table of nodes is zoomed.
+    /// The leader's name in large letters, below the zoomed node table.
     pub headline: Rect,
     pub events: Rect,
     /// Detail of the selected node.
     pub detail: Rect,
-    /// What the leader knows of the others.
+    /// The leader's view of its followers' progress.
     pub leader: Rect,
     pub side: Rect,
     /// Everything between the header and the notice.
@@ -58,33 +55,33 @@ pub struct Areas {
     pub hints: Rect,
 }
 
-/// Sizes from which a part of the screen is there.
+/// The minimum terminal width and height for each layout feature.
 const SINGLE: (u16, u16) = (40, 10);
 const FULL: (u16, u16) = (60, 16);
 const BOXED: (u16, u16) = (100, 30);
 const DETAIL: (u16, u16) = (100, 32);
 const SIDE: (u16, u16) = (150, 36);
 
-/// Fewest rows of the bottom with which the detail is worth its place.
+/// The minimum number of free rows for showing the detail panel.
 const DETAIL_ROWS: u16 = 10;
-/// Rows of the tour, with its frame.
+/// The height of the tour panel, including its frame.
 const TOUR_ROWS: u16 = 5;
-/// Rows of a headline with air around it.
+/// The height of the headline, including its margins.
 const HEADLINE: u16 = 7;
-/// Rows in which most of what is known of a node fits.
+/// The height at which most of a node's details fit.
 const DETAIL_FULL: u16 = 14;
-/// Rows of the picture at least, if another pane is to be below it, and at most.
+/// The minimum and maximum height of the diagram when another pane is below it.
 const PICTURE_ROWS: (u16, u16) = (14, 32);
-/// Rows of events below the picture and the table, with their frame: at least, and before the picture grows.
+/// The minimum and preferred height of the events pane below the diagram, including its frame.
 const EVENTS_ROWS: (u16, u16) = (5, 8);
-/// Columns that the table of nodes needs for role, term, log, commit, applied, sent and received, with short names and numbers.
+/// The width of the node table's main columns, assuming short names and numbers.
 const TABLE_COLUMNS: u16 = 62;
-/// The table has a row for each of up to this many nodes, even if the log then shows fewer.
+/// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
 const ALL_NODES_UP_TO: u16 = 9;
-/// Rows of events that must remain below a band of panels.
+/// The minimum height of the events pane below a row of panels.
 const EVENTS_BELOW: u16 = 14;
 
-/// The rectangles for a screen of this size.
+/// Computes the panel areas for a screen of the given size.
 #[must_use]
 pub fn areas(width: u16, height: u16, state: &State) -> Areas {
     let none = Rect::ZERO;
@@ -135,8 +132,8 @@ fn header_rows(state: &State) -> u16 {
     1 + u16::from(state.view.session.hosting == Hosting::Attached)
 }
 
-/// Unless the user has chosen a layout, shows the picture if the clock is slow enough to watch messages and the table of nodes
-/// still fits.
+/// Unless the user has chosen a layout, shows the diagram if the clock is slow enough to watch
+/// messages and the table of nodes still fits.
 pub fn choose(state: &mut State) {
     if state.is_layout_automatic {
         let is_slowed = state.view.pace.is_slow();
@@ -145,7 +142,7 @@ pub fn choose(state: &mut State) {
     }
 }
 
-/// Rows of the whole table of nodes, with its heading and a box around it.
+/// Returns the height of the full node table, including its heading and frame.
 fn table_rows(state: &State) -> u16 {
     u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(3)
 }
@@ -156,7 +153,7 @@ fn fits_picture_and_table(width: u16, height: u16, state: &State) -> bool {
     width >= BOXED.0 && height >= rows.max(BOXED.1)
 }
 
-/// Rows of the table of nodes and of the log matrix, with their frames, so that events keep enough.
+/// Returns the heights of the node table and the log pane, leaving enough rows for events.
 fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
     let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
     let nodes_full = if state.picture { PICTURE_ROWS.0 } else { count.saturating_add(1 + frame) };
@@ -217,7 +214,8 @@ impl Areas {
         }
     }
 
-    /// Puts the tour below the first pane, from where it can point up at the nodes and down at the log.
+    /// Puts the tour below the first pane, from where it can point up at the nodes and down at the
+    /// log.
     fn insert_tour(&mut self, rows: u16) {
         let first = [self.picture, self.nodes].into_iter().find(|pane| !pane.is_empty());
         self.tour = Rect { y: first.map_or(self.body.y, Rect::bottom), height: rows, ..self.body };
@@ -227,7 +225,7 @@ impl Areas {
         }
     }
 
-    /// Fills the rows that a zoomed pane does not need: below the log with its entries, below the nodes with their details.
+    /// Fills the spare rows below a zoomed pane with the entry list or the node details.
     fn enlarge(&mut self, state: &State) {
         let (body, frame) = (self.body, if self.boxed { 2 } else { 1 });
         let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
@@ -251,7 +249,7 @@ impl Areas {
         }
     }
 
-    /// The picture at the top, then the table of nodes with the log beside it, then the events.
+    /// Stacks the diagram, the node table with the log beside it, and the events.
     fn below_picture(&mut self, state: &State) {
         let (body, table) = (self.body, table_rows(state));
         let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(PICTURE_ROWS.0, PICTURE_ROWS.1);
@@ -267,7 +265,7 @@ impl Areas {
         self.events = Rect { y: self.nodes.bottom(), height: body.height - picture - table, ..body };
     }
 
-    /// A band of panels over the events: where the screen is wide and high.
+    /// Places a row of panels above the events, for large screens.
     fn above_events(&mut self, bottom: Rect, panels: u16) {
         let band = Rect { height: panels, ..bottom };
         let detail = (band.width * 27 / 100).clamp(46, 60);
@@ -277,7 +275,7 @@ impl Areas {
         self.events = Rect { y: bottom.y + panels, height: bottom.height - panels, ..bottom };
     }
 
-    /// One or two columns of panels to the right of the events.
+    /// Places one or two columns of panels to the right of the events.
     fn beside_events(&mut self, bottom: Rect, wide: bool) {
         let width = bottom.width;
         let side = if wide { (width / 5).clamp(36, 48) } else { 0 };
@@ -304,13 +302,13 @@ impl Areas {
         }
     }
 
-    /// What is left of a pane within its frame.
+    /// Returns the area inside a pane's frame.
     #[must_use]
     pub fn inner(&self, pane: Rect) -> Rect {
         inner(pane, self.boxed)
     }
 
-    /// Rows of nodes that the table shows.
+    /// Returns how many nodes fit in the table.
     #[must_use]
     pub fn node_rows(&self) -> u16 {
         self.inner(self.nodes).height.saturating_sub(1)
@@ -321,21 +319,21 @@ impl Areas {
         self.inner(self.events).height
     }
 
-    /// Columns before the first cell of the log: mark, name and role, unless the table beside it shows them.
+    /// Returns the width of the node labels in the log pane, or 0 if the adjacent table shows them.
     #[must_use]
     pub fn log_label(&self, state: &State) -> u16 {
         if self.is_joined { 0 } else { name_width(state) + 4 }
     }
 
-    /// Columns for the cells of the log.
+    /// Returns the width available for log cells.
     #[must_use]
     pub fn log_room(&self, state: &State) -> u16 {
-        // After the last cell there is room for a symbol.
+        // Reserve one column after the last cell for the overflow marker.
         self.inner(self.log).width.saturating_sub(self.log_label(state) + 1)
     }
 }
 
-/// What is left of a pane within its frame.
+/// Returns the area inside a pane's frame.
 #[must_use]
 pub const fn inner(pane: Rect, boxed: bool) -> Rect {
     let side = if boxed { 1 } else { 0 };
@@ -347,7 +345,7 @@ pub const fn inner(pane: Rect, boxed: bool) -> Rect {
     }
 }
 
-/// Columns that the widest node name takes.
+/// Returns the width of the longest node name.
 #[must_use]
 pub fn name_width(state: &State) -> u16 {
     let width = |node: &NodeView| match &node.label {
@@ -357,7 +355,7 @@ pub fn name_width(state: &State) -> u16 {
     state.view.nodes.iter().map(width).max().unwrap_or(2)
 }
 
-/// Last index of the longest log; 0 when there is none.
+/// Returns the last index of the longest log, or 0 if all logs are empty.
 #[must_use]
 pub fn log_end(state: &State) -> u64 {
     let view = &state.view;
@@ -365,7 +363,8 @@ pub fn log_end(state: &State) -> u64 {
         .leader()
         .filter(|leader| !leader.is_stale())
         .and_then(|leader| Some((leader.id, leader.term, leader.last?)));
-    // A follower may have reported later than its leader, which has what it has.
+    // Ignore the leader's followers. Their logs look longer only when their reports are newer than
+    // the leader's.
     let follows = |node: &&NodeView| {
         leader.is_some_and(|(id, term, _)| node.id != id && node.leader == Some(id) && node.term == term)
     };
@@ -373,7 +372,7 @@ pub fn log_end(state: &State) -> u64 {
     others.map(|last| last.index.0).max().unwrap_or(0)
 }
 
-/// How many decimal digits a number has.
+/// Returns how many decimal digits a number has.
 #[must_use]
 pub fn digits(number: u64) -> u16 {
     number.checked_ilog10().map_or(1, |log| log as u16 + 1)

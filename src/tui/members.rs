@@ -1,27 +1,26 @@
-//! The draft of a change of the members: what each node is to be.
+//! The members editor, which drafts a membership change and shows the majorities before and after
+//! it.
 //!
-//! Kept true: a draft is only a wish; it is written as the one command that does the same, and nothing changes until that is
-//! run.
-//! Not here: its keys (`update/members.rs`), its picture (`view/members.rs`), what it leads to (`model/member_plan.rs`).
+//! A draft translates to a single command. The cluster is unchanged until that command runs.
 
 use std::collections::BTreeMap;
 
 use crate::model::{ClusterView, MemberOperation};
 use crate::raft::{ChangeRefusal, Configuration, NodeId};
 
-/// What a node is in a cluster.
+/// A node's membership status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberStatus {
-    /// It votes.
     Voter,
-    /// It gets the log and does not vote.
+    /// The node replicates the log but does not vote.
     Learner,
-    /// It is no member: not yet, or never again.
+    /// The node has not joined yet, or was removed.
     Out,
 }
 
 impl MemberStatus {
-    /// What a node is in these members; while voters change, what it was before.
+    /// Returns the status of `node`. In a joint configuration, this is the status before the
+    /// change.
     #[must_use]
     pub fn of(node: NodeId, members: &Configuration) -> Self {
         let voters = if members.is_joint() { members.outgoing() } else { members.voters() };
@@ -35,30 +34,30 @@ impl MemberStatus {
     }
 }
 
-/// A node, what it is, and what it is to be.
+/// A row of the members editor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberRow {
-    /// The node of this row.
     pub node: NodeId,
-    /// What it is now.
+    /// The node's current status.
     pub now: MemberStatus,
-    /// What it is to be.
+    /// The node's status after the change.
     pub then: MemberStatus,
 }
 
-/// A change being drawn up. It holds wishes only, so that it stays true while the members change.
+/// A draft of a membership change. It stores only the edits, so it stays valid when the membership
+/// changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersDraft {
-    /// What nodes are to be, new ones too.
+    /// The requested status of each edited or new node.
     pub wishes: BTreeMap<NodeId, MemberStatus>,
-    /// Place of the node that keys change.
+    /// The index of the selected node.
     pub cursor: usize,
-    /// Why it was not applied.
+    /// The reason why the draft could not be applied.
     pub complaint: Option<String>,
 }
 
 impl MembersDraft {
-    /// The members, and the new nodes of the draft, by id.
+    /// Returns the members, and the new nodes of the draft, by id.
     #[must_use]
     pub fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
         let members = &view.members;
@@ -73,14 +72,14 @@ impl MembersDraft {
         nodes.into_iter().map(row).collect()
     }
 
-    /// The node that keys change.
+    /// Returns the selected row.
     #[must_use]
     pub fn picked(&self, view: &ClusterView) -> Option<MemberRow> {
         let rows = self.rows(view);
         rows.get(self.cursor.min(rows.len().saturating_sub(1))).copied()
     }
 
-    /// Asks for a node to be something, or no longer asks for it if it is that already.
+    /// Requests a status for a node, or drops the edit if the node already has that status.
     pub fn wish(&mut self, row: MemberRow, then: MemberStatus) {
         if row.now == then {
             self.wishes.remove(&row.node);
@@ -89,14 +88,15 @@ impl MembersDraft {
         }
     }
 
-    /// Asks for a new node that votes; gives its id. One at a time can be added.
+    /// Adds a new voter to the draft and returns its id. A draft can add only one node.
     pub fn add(&mut self, view: &ClusterView) -> NodeId {
         let new = view.members.next_id();
         self.wishes.entry(new).or_insert(MemberStatus::Voter);
         new
     }
 
-    /// The operation that does what is wished; `None`: nothing is. An error says why no single one does.
+    /// Returns the operation that applies the draft, or `None` if nothing changes. Fails if no
+    /// single operation can apply the draft.
     pub fn operation(&self, view: &ClusterView) -> Result<Option<MemberOperation>, String> {
         if view.members.is_joint() {
             return if self.wishes.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };

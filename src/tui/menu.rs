@@ -1,7 +1,6 @@
-//! Menus: the keys that can follow `g` or `o`, and what can be done to a node.
+//! Pop-up menus, which list the second keys of a key sequence or the actions for a node.
 //!
-//! Kept true: an item does what its key or its typed line does; one that cannot be done now says why.
-//! Not here: keys and clicks (`update/menu.rs`), how it is drawn (`view/menu.rs`).
+//! An item behaves like its key or its command line. An unavailable item shows the reason.
 
 use ratatui::layout::{Position, Rect};
 
@@ -10,14 +9,14 @@ use super::event::Key;
 use super::filters;
 use crate::model::Can;
 
-/// Columns of a menu with its frame.
+/// The width of a menu, including its frame.
 const COLUMNS: u16 = 96;
 
 /// What choosing an item does.
 #[derive(Clone, Debug)]
 pub enum MenuChoice {
     Action(Action),
-    /// Opens `:` with this line, so that its values can be changed and its forecast read.
+    /// Opens the command prompt with this line, so that the user can edit it and read its forecast.
     Line(String),
 }
 
@@ -27,7 +26,7 @@ pub struct MenuItem {
     pub key: Key,
     pub name: &'static str,
     pub help: &'static str,
-    /// Whether this session may do it.
+    /// Whether the session allows the item's action.
     pub can: Can,
     pub choice: MenuChoice,
 }
@@ -35,25 +34,27 @@ pub struct MenuItem {
 /// An open menu. It gets all keys until it is closed.
 #[derive(Clone, Debug)]
 pub struct Menu {
-    /// The key that was pressed, or the node.
+    /// The prefix key or the node's name.
     pub title: String,
     pub items: Vec<MenuItem>,
-    /// What was typed after `/`. From then on letters are text, and choose nothing.
+    /// The text typed after `/`. While this is set, letters edit the filter instead of choosing
+    /// items.
     pub filter: Option<String>,
-    /// Its place among those that are shown.
+    /// The index of the selected item among those that match the filter.
     pub selected: usize,
-    /// Where the mouse opened it; `None`: it stands above the key hints.
+    /// The position of the click that opened the menu. Without one, the menu appears above the key
+    /// hints.
     pub at: Option<Position>,
 }
 
 impl Menu {
-    /// The items that the filter leaves.
+    /// Returns the items that match the filter.
     pub fn shown(&self) -> impl Iterator<Item = &MenuItem> {
         let filter = self.filter.as_deref().unwrap_or_default();
         self.items.iter().filter(move |item| filters::fits(filter, &format!("{} {}", item.name, item.help)))
     }
 
-    /// Where it stands within `body`, with its frame.
+    /// Returns the menu's area within `body`, including the frame.
     #[must_use]
     pub fn place(&self, body: Rect) -> Rect {
         let rows = u16::try_from(self.items.len() + 2).unwrap_or(u16::MAX);
@@ -61,7 +62,7 @@ impl Menu {
         Rect { x, y, width: COLUMNS, height: rows }.clamp(body)
     }
 
-    /// The first item that is shown in so many rows: the selected one is always among them.
+    /// Returns the scroll offset that keeps the selected item within `rows` rows.
     #[must_use]
     pub fn first_shown(&self, rows: u16) -> usize {
         (self.selected + 1).saturating_sub(usize::from(rows))

@@ -1,4 +1,5 @@
-//! Which events the dashboard shows by default, and how it words them. One fault makes one line.
+//! Selects and phrases milestones, the events that the dashboard shows by default. Each fault
+//! produces one line.
 
 use crate::model::narrate::{self, Severity};
 use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Operation, SimulationOperation, impact};
@@ -6,7 +7,8 @@ use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
 use crate::util::units::duration;
 
-/// The event in plain words, if it is a milestone. `dropped` is the first command among the entries that the event removes.
+/// Returns the event in plain words, if it is a milestone. `dropped` is the first command among the
+/// entries that the event removes.
 #[must_use]
 pub fn of_event(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dropped: Option<&str>) -> Option<String> {
     match &happened.what {
@@ -17,7 +19,8 @@ pub fn of_event(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dro
         ClusterEventKind::RunState { .. } | ClusterEventKind::Note { .. } | ClusterEventKind::Polled { .. } => {
             Some(sentence.to_owned())
         }
-        // The header shows the pace and the pause. What remains are the breakpoints of a simulation.
+        // Skip pace changes and pauses, which the header shows. The other clock events are
+        // simulation breakpoints.
         ClusterEventKind::Clock { what } => (!narrate::is_clock_setting(what)).then(|| sentence.to_owned()),
         ClusterEventKind::Faults { what } => Some(narrate::safe(what)),
         ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.for_us))),
@@ -25,7 +28,7 @@ pub fn of_event(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dro
     }
 }
 
-/// Milestones that have a wording of their own.
+/// Returns the milestone text for node events that need different wording from the full event log.
 fn of_node(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str>) -> Option<String> {
     Some(match &event.kind {
         EventKind::Started { epoch, last, quarantined: false, .. } if epoch.0 > 1 => {
@@ -68,17 +71,17 @@ fn is_notable(kind: &EventKind) -> bool {
     }
 }
 
-/// The sentence without its reference to the paper or the thesis.
+/// Returns the sentence without its reference to the paper or the thesis.
 fn without_reference(sentence: &str) -> &str {
     let is_reference = |(_, end): &(&str, &str)| end.starts_with('§') || end.starts_with("thesis");
     sentence.rsplit_once(" (").filter(is_reference).map_or(sentence, |(start, _)| start)
 }
 
-/// Whether an answer only repeats what an event or the header shows.
+/// Returns whether an answer only repeats what an event or the header shows.
 #[must_use]
 pub fn is_echo(operation: &Operation, answer: &Answer) -> bool {
     let is_shown = match operation {
-        // These have no visible effect until later.
+        // Disk faults have no visible effect until later.
         Operation::FailDisk(_) | Operation::FlipByte { .. } => false,
         Operation::Restart(_) | Operation::Unpause(_) | Operation::Heal | Operation::HealLinks(_) => true,
         Operation::Simulation(operation) => {

@@ -1,14 +1,12 @@
-//! The window: a cluster on a terminal, for a person who watches it, breaks it and repairs it.
+//! The terminal dashboard for watching, breaking and repairing a cluster.
 //!
-//! One loop ([`run`]) waits for keys, observations, views and time; drains all that is ready; lets the pure
-//! [`update`](fn@update::update) change the [`State`]; performs the effects; and draws one frame with the pure
-//! [`view::draw`], as often as `frames.rs` allows. When nothing has changed nothing is drawn.
+//! The event loop ([`run`]) passes keys, cluster views and timer ticks to
+//! [`update`](fn@update::update), performs the returned effects, and calls [`view::draw`] if the
+//! state has changed. Updating and drawing are pure: they use no clock, terminal or channel. Each
+//! panel keeps its state, key handling and drawing in one module of [`panels`].
 //!
-//! A key goes: terminal → `input` → `keymap` → `action` → `update` → `Effect::Ask` → the session; what the cluster then reports
-//! comes back as a view, and only that is drawn.
-//!
-//! Kept true: `update` and `view` know no clock, no terminal and no channel.
-//! Not here: how a cluster is held (`session/`), the words of operations and events (`model/`).
+//! A key only sends a request to the session. The screen shows the result once the cluster reports
+//! it.
 
 pub mod action;
 pub mod animation;
@@ -89,41 +87,41 @@ use state::{InputMode, State};
 use terminal::Screen;
 use theme::{Depth, ThemeError};
 
-/// How the console is to look.
+/// The dashboard's settings.
 #[derive(Clone, Debug)]
 pub struct TuiOptions {
-    /// Name of a theme, path of a theme file, or `auto`: one that suits the terminal's background.
+    /// A theme name, the path of a theme file, or `auto` to match the terminal's background.
     pub theme: String,
-    /// How many colours; `None`: what the environment says.
+    /// The color depth, or `None` to detect it from the environment.
     pub depth: Option<Depth>,
     pub ascii: bool,
-    /// Whether messages move in the picture of the cluster.
+    /// Whether messages are animated in the cluster diagram.
     pub motion: bool,
-    /// Whether the picture of the cluster is shown at first; `None`: by pace and size.
+    /// Whether to start with the cluster diagram, or `None` to decide by pace and terminal size.
     pub picture: Option<bool>,
-    /// The columns of the table of nodes, of [`filters::COLUMNS`]; empty: as many as fit.
+    /// The node table's columns, from [`filters::COLUMNS`]. If empty, as many as fit are shown.
     pub columns: Vec<String>,
     /// The mouse selects nodes and scrolls, instead of selecting text.
     pub mouse: bool,
-    /// `y` may use the terminal's clipboard.
+    /// Whether the copy keys may use the terminal's clipboard.
     pub clipboard: bool,
-    /// Begin with the tour for newcomers.
+    /// Whether to start with the guided tour.
     pub tour: bool,
-    /// Which key does what.
+    /// The key bindings.
     pub keymap: Keymap,
-    /// What is shown to an audience, if anything.
+    /// The scenes to present, if any.
     pub scenes: Vec<Scene>,
     /// Where the speaker's notes are written.
     pub notes: Option<PathBuf>,
-    /// Where the recording of the session goes in the end, if it is to be kept.
+    /// The file to which the session's recording is saved on exit.
     pub record: Option<PathBuf>,
-    /// Folders in which themes are looked for by name, before the built-in ones.
+    /// Directories that are searched for themes before the built-in themes.
     pub theme_folders: Vec<PathBuf>,
-    /// How the cluster was reached, if it runs elsewhere.
+    /// The connection settings, if the cluster is attached.
     pub attachment: Attachment,
     /// All Raft groups, if the cluster has many.
     pub groups: Option<tokio::sync::watch::Receiver<crate::session::groups::SurveyResult>>,
-    /// Keeps the reports of drills.
+    /// The function that saves drill reports.
     pub write_report: Option<WriteReport>,
 }
 
@@ -153,7 +151,7 @@ impl Default for TuiOptions {
 
 pub use terminal::restore;
 
-/// Whether a terminal of this kind can be drawn on; `term` is `TERM`.
+/// Returns whether a terminal with this `TERM` value supports the dashboard.
 #[must_use]
 pub fn can_draw(term: Option<&str>) -> bool {
     !matches!(term.unwrap_or_default(), "" | "dumb" | "unknown" | "emacs" | "vt52" | "network" | "dialup")
@@ -162,13 +160,13 @@ pub fn can_draw(term: Option<&str>) -> bool {
 /// Why the console ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExitReason {
-    /// The person wished it.
+    /// The user quit.
     Quit,
     /// The process received this signal.
     Signal(&'static str),
     /// The terminal was closed.
     TerminalClosed,
-    /// The user chose the context at this index of the attachment.
+    /// The user chose the context at this index of `Attachment::contexts`.
     SwitchContext(usize),
     /// The user chose this Raft group of the cluster.
     OpenGroup(String),
@@ -180,28 +178,28 @@ pub enum TuiError {
     /// The theme cannot be used.
     #[error(transparent)]
     Theme(#[from] ThemeError),
-    /// The terminal could not be taken.
+    /// The terminal could not be initialized.
     #[error("cannot use this terminal: {0}; try --plain")]
     Terminal(#[source] io::Error),
-    /// The recording cannot be kept.
+    /// The recording could not be saved.
     #[error(transparent)]
     Recording(#[from] RecordingError),
-    /// Signals cannot be heard.
+    /// The signal handlers could not be installed.
     #[error("cannot listen for signals: {0}")]
     Signals(#[source] io::Error),
 }
 
-/// How often seconds are looked at when nothing else happens.
+/// The tick interval while the dashboard is idle.
 const SECOND: Duration = Duration::from_secs(1);
-/// How many observations are taken before the next frame at most.
+/// The maximum number of observations handled between two frames.
 const DRAIN: usize = 4096;
 
-/// Finds mistakes in the options before there is a cluster to show.
+/// Validates the options, so that errors are reported before a cluster starts.
 pub fn check(options: &TuiOptions) -> Result<(), TuiError> {
     Ok(CurrentTheme::new(options).map(|_| ())?)
 }
 
-/// Shows a recording on the terminal, until the person, a signal or the terminal ends it.
+/// Shows a recording until the user quits, a signal arrives or the terminal closes.
 pub async fn replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let session = Session::ended(replay::CAPABILITIES);
     let mut window = Window::open(session, options)?;
@@ -215,8 +213,8 @@ pub async fn replay(recording: Recording, options: TuiOptions) -> Result<ExitRea
     Ok(window.serve(&mut signals).await)
 }
 
-/// Shows a cluster on the terminal until the person, a signal or the terminal ends it. The cluster is left as it is;
-/// the session's holder stops it.
+/// Shows a cluster until the user quits, a signal arrives or the terminal closes. The caller is
+/// responsible for stopping the cluster.
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut window = Window::open(session, options)?;
@@ -235,35 +233,35 @@ pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, Tu
     if let Some(file) = window.options.record.take() {
         window.recorder.recording().save(&file)?;
         let note = window.recorder.truncation_note();
-        // This restores the terminal.
+        // Restore the terminal before printing the note.
         drop(window);
         let _ = note.map(|note| io::Write::write_all(&mut io::stderr(), format!("{note}\n").as_bytes()));
     }
     Ok(ended)
 }
 
-/// The moment that is looked at in place of the present.
+/// A replay that is displayed instead of the live state.
 struct LookingBack {
     replay: Replay,
     state: State,
-    /// Until when it has played, in milliseconds since the console started.
+    /// When playback last advanced, in milliseconds since the console started.
     played_ms: u64,
 }
 
-/// A session, its state on the screen, and the screen.
+/// The running dashboard, which connects a session to the terminal.
 struct Window {
     session: Session,
     drills: DrillTask,
     options: TuiOptions,
     theme: CurrentTheme,
-    /// The cluster as it is now, also while the past is on the screen.
+    /// The live state, which keeps updating during a replay.
     state: State,
     past: Option<Box<LookingBack>>,
     recorder: SessionRecorder,
     recorded_layout: Option<RecordedLayout>,
     branches: Branches,
     screen: Screen,
-    /// The terminal has just answered all that it was asked.
+    /// Set when the terminal has answered its last startup query, to trigger the first frame.
     is_answered: bool,
 }
 
@@ -283,7 +281,8 @@ impl Window {
         state.motion = options.motion;
         state.picture = options.picture == Some(true);
         state.columns.clone_from(&options.columns);
-        // A remote terminal's selection of text is worth more than a click.
+        // Over SSH, leave the mouse to the terminal, because selecting text matters more than
+        // clicking.
         state.mouse = options.mouse && !is_over_ssh();
         let mut screen = Screen::take().map_err(TuiError::Terminal)?;
         screen.use_mouse(state.mouse).map_err(TuiError::Terminal)?;
@@ -308,7 +307,7 @@ impl Window {
         Ok(window)
     }
 
-    /// What is on the screen.
+    /// Returns the displayed state, which is either the replay's or the live one.
     fn shown(&self) -> &State {
         self.past.as_ref().map_or(&self.state, |past| &past.state)
     }
@@ -317,9 +316,9 @@ impl Window {
         self.past.as_mut().map_or(&mut self.state, |past| &mut past.state)
     }
 
-    /// Puts the past, or a recording, on the screen.
+    /// Displays `replay` instead of the live state.
     fn look_back(&mut self, replay: Replay) {
-        // From a moment of the past a simulated cluster can go on.
+        // Keep the simulation capability, because a simulation can branch from a past moment.
         let simulation = self.state.capabilities.simulation;
         let capabilities = crate::model::Capabilities { simulation, ..replay::CAPABILITIES };
         let mut state = State { capabilities, tour: None, stage: None, drill: None, toast: None, ..self.state.clone() };
@@ -328,7 +327,7 @@ impl Window {
         self.past = Some(Box::new(LookingBack { replay, played_ms: state.now_ms, state }));
     }
 
-    /// Goes elsewhere in the past, or into it, or back to the present.
+    /// Moves within the history, entering or leaving replay mode as needed.
     fn seek(&mut self, seek: Seek) {
         if self.past.is_none() {
             self.look_back(Replay::of_session(&self.state, self.recorder.recording()));
@@ -343,7 +342,7 @@ impl Window {
         }
     }
 
-    /// Leaves the past; what was chosen in it stays chosen.
+    /// Leaves replay mode, keeping the display settings and selection made during the replay.
     fn return_to_now(&mut self) {
         let Some(past) = self.past.take() else { return };
         let State { focus, zoomed, picture, selected, filters, order, ascii, motion, mouse, .. } = past.state;
@@ -359,7 +358,7 @@ impl Window {
         self.state.dirty = true;
     }
 
-    /// Lets a recording go on that plays.
+    /// Advances the replay if it is playing.
     fn play(&mut self) {
         let Some(past) = self.past.as_mut().filter(|past| past.replay.position().is_playing) else { return };
         let passed_ms = past.state.now_ms.saturating_sub(past.played_ms);
@@ -371,7 +370,7 @@ impl Window {
         }
     }
 
-    /// Keeps what is told.
+    /// Adds cluster views and cluster events to the recording.
     fn record(&mut self, event: &UiEvent) {
         let record = match event {
             UiEvent::View(view) if !changes::is_worth_recording(&self.state.view, view) => {
@@ -392,7 +391,8 @@ impl Window {
         }
     }
 
-    /// Shows another branch beside the present one, unless the user has opened something else meanwhile.
+    /// Shows another branch beside the present one, unless the user has opened something else
+    /// meanwhile.
     fn compare(&mut self, branch: String) {
         if let (Some(comparison), InputMode::Browse) = (self.branches.compare(branch, &self.state), &self.state.mode) {
             self.state.comparison = comparison;
@@ -400,7 +400,7 @@ impl Window {
         }
     }
 
-    /// Copies what a page says, or a line.
+    /// Copies a page or a line to the clipboard.
     fn copy(&mut self, what: &Copied) -> Result<(), ExitReason> {
         if !self.options.clipboard {
             let why = "copying is off: start with --clipboard (the terminal must support OSC 52)";
@@ -424,7 +424,7 @@ impl Window {
         Ok(())
     }
 
-    /// Saves what is on the screen, in the folder in which the console was started.
+    /// Saves a screenshot in the working directory.
     fn save_screen(&mut self) {
         let Some(buffer) = self.screen.shown() else { return };
         let forms = [("svg", capture::svg(buffer)), ("ansi", capture::ansi(buffer)), ("txt", capture::text(buffer))];
@@ -437,7 +437,7 @@ impl Window {
         update::toast(self.shown_mut(), tone, text);
     }
 
-    /// Saves what was recorded, in the folder in which the console was started.
+    /// Saves the recording in the working directory.
     fn save_recording(&mut self) {
         let file = file_of_now("rtd");
         let (tone, text) = match self.recorder.recording().save(&file) {
@@ -450,11 +450,11 @@ impl Window {
         update::toast(self.shown_mut(), tone, text);
     }
 
-    /// Waits, lets the state change, and draws, until something ends it.
+    /// Runs the event loop until the dashboard exits.
     async fn serve(&mut self, signals: &mut Signals) -> ExitReason {
         let is_remote = is_over_ssh();
         let start = Instant::now();
-        // The terminal may say first which colours suit it.
+        // Delay the first frame, so that the terminal can report its background color.
         let mut frame_due = start + answers::WAIT;
         let mut second = 0;
         loop {
@@ -529,7 +529,7 @@ impl Window {
         })
     }
 
-    /// An observation, and those that wait behind it.
+    /// Returns events for `first` and for the observations queued behind it.
     fn drain(&mut self, first: Option<Observation>) -> Vec<UiEvent> {
         let Some(first) = first else { return vec![UiEvent::ClusterGone] };
         let mut events = vec![UiEvent::Observed(first)];
@@ -541,9 +541,9 @@ impl Window {
         events
     }
 
-    /// Lets the state change, and performs the effects; an error is the end.
+    /// Handles an event and performs its effects. An error ends the dashboard.
     fn handle(&mut self, event: UiEvent) -> Result<(), ExitReason> {
-        // Terminals reflow what they show while their size changes: nothing of it can be relied on.
+        // Terminals reflow their contents on resize, so every cell must be redrawn.
         if matches!(event, UiEvent::Resize { .. }) {
             self.forget()?;
         }
@@ -556,7 +556,8 @@ impl Window {
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
                 self.return_to_now();
                 self.branches.go_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
-                // The first view of the branch may have been dropped, and a stopped cluster sends no other.
+                // The first view of the branch may have been dropped, and a stopped cluster sends
+                // no other.
                 self.session.view.mark_changed();
             }
             _ => self.record(&event),
@@ -572,7 +573,7 @@ impl Window {
         Ok(())
     }
 
-    /// The terminal says what it is.
+    /// Applies the terminal's reply to a startup query.
     fn learn(&mut self, fact: TerminalFact) {
         match fact {
             TerminalFact::Background { .. } => {
@@ -586,7 +587,7 @@ impl Window {
         }
     }
 
-    /// Changes how the present and the past look; gets the name of the theme.
+    /// Applies `change` to the live state and the replay's state, and schedules a redraw.
     fn redraw_in(&mut self, change: impl Fn(&mut State, &str)) {
         let past = self.past.as_mut().map(|past| &mut past.state);
         for state in past.into_iter().chain([&mut self.state]) {
@@ -595,7 +596,7 @@ impl Window {
         }
     }
 
-    /// Takes over what somebody has just written into the file of the theme.
+    /// Reloads the theme if its files have changed.
     fn read_theme_again(&mut self) {
         match self.theme.read_again() {
             None => {}
@@ -607,14 +608,14 @@ impl Window {
         }
     }
 
-    /// Names the first thing in the theme's files that was ignored.
+    /// Shows the theme's first warning, if any.
     fn warn_of_theme(&mut self) {
         if let Some(warning) = self.theme.colours.warnings.first().map(|warning| clean::clean(warning)) {
             update::toast(self.shown_mut(), Tone::Warn, warning);
         }
     }
 
-    /// Lets the state change that an event is about: a person speaks to what is on the screen, a cluster of the present.
+    /// Routes user input to the displayed state, and cluster events to the live state.
     fn tell(&mut self, event: UiEvent) -> Vec<Effect> {
         let Some(past) = &mut self.past else { return update::update(&mut self.state, event) };
         match event {
@@ -632,7 +633,7 @@ impl Window {
         }
     }
 
-    /// Does what the state asks for, and gives what that leads to.
+    /// Performs an effect, and returns any follow-up effects.
     fn perform(&mut self, effect: Effect) -> Result<Vec<Effect>, ExitReason> {
         match effect {
             Effect::SwitchContext(_) | Effect::OpenGroup(_) if self.options.record.is_some() => {
@@ -660,7 +661,8 @@ impl Window {
             Effect::AnswerDrill => self.drills.answer(),
             Effect::Mouse(is_used) => self.screen.use_mouse(is_used).map_err(|_| ExitReason::TerminalClosed)?,
             Effect::Notes(text) => {
-                // Without them the show goes on; whoever reads them sees that they stand still.
+                // A failed write must not stop the presentation. The speaker will notice the stale
+                // notes.
                 let _ = self.options.notes.as_ref().map(|file| std::fs::write(file, text));
             }
             Effect::Replay(seek) => self.seek(seek),
@@ -686,20 +688,20 @@ impl Window {
         Ok(Vec::new())
     }
 
-    /// Takes the terminal's size over.
+    /// Updates the state with the terminal's current size.
     fn measure(&mut self) {
         if let Ok((width, height)) = self.screen.size() {
             self.tell(UiEvent::Resize { width, height });
         }
     }
 
-    /// Draws everything anew with the next frame.
+    /// Forces the next frame to redraw every cell.
     fn forget(&mut self) -> Result<(), ExitReason> {
         self.screen.forget().map_err(|_| ExitReason::TerminalClosed)
     }
 }
 
-/// A name for a file that is written now: `raft-tui-20261224T120000Z.svg`.
+/// Returns an unused file name with a timestamp, such as `raft-tui-20261224T120000Z.svg`.
 fn file_of_now(end: &str) -> PathBuf {
     let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now: String = crate::util::text::utc(since_1970).chars().take(19).filter(char::is_ascii_alphanumeric).collect();
@@ -717,7 +719,7 @@ fn until_next_second(start: Instant) -> Duration {
     SECOND.saturating_sub(Duration::from_millis(u64::try_from(into).unwrap_or(0)))
 }
 
-/// Hands a request to the cluster; what cannot be handed over is answered at once.
+/// Sends a request to the session. Returns a refusal if the request cannot be queued.
 fn send(session: &Session, request: Request) -> Option<Observation> {
     let id = request.id;
     let (code, why) = match session.operations.try_send(request) {

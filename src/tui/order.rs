@@ -1,7 +1,7 @@
 //! Which nodes and events the panes show, and in which order the nodes stand.
 //!
-//! Kept true: without a filter all nodes are shown; the leader is always among the rows of nodes that fit.
-//! Not here: how rows are drawn (`view/`), keys (`update/browse.rs`).
+//! Kept true: without a filter all nodes are shown; the leader is always among the rows of nodes
+//! that fit. Not here: how rows are drawn (`view/`), keys (`update/browse.rs`).
 
 use super::elements::Pane;
 use super::event_log::EventLine;
@@ -11,10 +11,11 @@ use crate::insight::{self, Presence};
 use crate::model::NodeView;
 use crate::raft::NodeId;
 
-/// Most pins of a pane; one more takes the place of the oldest.
+/// The maximum number of pins per pane. A further pin replaces the oldest.
 const PINS_MAX: usize = 3;
 
-/// Pins what is selected, or unpins it. Among events, with none selected, it unpins all if there are pins.
+/// Pins what is selected, or unpins it. Among events, with none selected, it unpins all if there
+/// are pins.
 pub fn toggle_pin(state: &mut State) {
     fn toggle<T>(pins: &mut Vec<T>, new: T, is_same: impl Fn(&T, &T) -> bool) {
         match pins.iter().position(|pin| is_same(pin, &new)) {
@@ -35,7 +36,7 @@ pub fn toggle_pin(state: &mut State) {
     }
 }
 
-/// Whether an event is shown. A filter searches all events, not only milestones.
+/// Returns whether an event is shown. A filter searches all events, not only milestones.
 #[must_use]
 pub fn shows_event(state: &State, line: &EventLine) -> bool {
     if state.filters.events.is_empty() {
@@ -50,13 +51,13 @@ pub fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
     line.milestone.as_ref().filter(|_| !state.shows_all_events).unwrap_or(&line.text)
 }
 
-/// The serial number of the newest event that is shown.
+/// Returns the serial number of the newest event that is shown.
 #[must_use]
 pub fn newest_event(state: &State) -> Option<u64> {
     state.events.lines.iter().rfind(|line| shows_event(state, line)).map(|line| line.serial)
 }
 
-/// The nodes that are shown, in their order.
+/// Returns the nodes that match the filter, in display order.
 #[must_use]
 pub fn nodes(state: &State) -> Vec<&NodeView> {
     let view = &state.view;
@@ -85,7 +86,8 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
     fits(filter, &format!("{} {role} {} {presence} {address}", node.id, node.run_state.name()))
 }
 
-/// The nodes in so many rows: the selected one is among them, and so is the leader; then those that are pinned.
+/// Returns the nodes to show in `rows` rows. The selected node and the leader take priority, then
+/// pinned nodes.
 #[must_use]
 pub fn node_rows(state: &State, rows: usize) -> Vec<&NodeView> {
     let mut pinned = nodes(state);
@@ -101,14 +103,14 @@ pub fn node_rows(state: &State, rows: usize) -> Vec<&NodeView> {
         && let Some(last) = shown.len().checked_sub(1)
     {
         let end = if at < first { 0 } else { last };
-        // The other end, if the selected one is there.
+        // Put the leader at the opposite end if it would replace the selected node.
         let end = if shown[end].id == state.selected { last - end } else { end };
         shown[end] = all[at];
     }
     [pinned, shown].concat()
 }
 
-/// The first of so many rows, so that the selected node is among them.
+/// Returns the scroll offset that centers the selected node in `rows` rows.
 #[must_use]
 pub fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
     let place = all.iter().position(|node| node.id == state.selected).unwrap_or(0);

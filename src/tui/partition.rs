@@ -1,7 +1,6 @@
-//! The draft of a partition: which node is to be in which group.
+//! The partition editor, which assigns nodes to groups and shows which groups keep a majority.
 //!
-//! Kept true: a draft is only a wish; nothing changes in the cluster until it is applied.
-//! Not here: its keys (`update/partition.rs`), its picture (`view/partition.rs`).
+//! The cluster is unchanged until the draft is applied.
 
 use ratatui::layout::{Position, Rect};
 
@@ -9,36 +8,35 @@ use super::elements;
 use crate::model::ClusterView;
 use crate::raft::NodeId;
 
-/// How many groups there are: a to f.
+/// The number of groups, which are named a to f.
 pub const GROUPS: usize = 6;
 
-/// Where a node is put.
+/// The side of a partition to which a node is assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
-    /// In the group with this number, from 0.
+    /// The group with this zero-based index.
     Group(usize),
     /// Cut off from all other nodes.
     Alone,
 }
 
-/// Ready-made drafts.
+/// A predefined partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preset {
-    /// The smaller half with the leader, and the rest: the leader loses its majority.
+    /// The leader is in the smaller group, and loses its majority.
     LeaderInMinority,
-    /// The smaller half without the leader, and the rest: the leader keeps its majority.
+    /// The leader is in the larger group, and keeps its majority.
     LeaderInMajority,
-    /// The leader, and all others.
+    /// The leader is cut off from all other nodes.
     LeaderAlone,
-    /// Three groups as equal as can be.
+    /// Three groups of nearly equal size.
     ThreeWay,
 }
 
 impl Preset {
-    /// All, in the order in which a key goes through them.
+    /// All presets, in the order in which the editor cycles through them.
     pub const ALL: [Self; 4] = [Self::LeaderInMinority, Self::LeaderInMajority, Self::LeaderAlone, Self::ThreeWay];
 
-    /// Name shown in the editor.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -50,44 +48,44 @@ impl Preset {
     }
 }
 
-/// What a group could do by itself.
+/// The voting strength of one side of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Strength {
-    /// Members of the group.
     pub members: usize,
-    /// Those that run and may vote.
+    /// The number of members that are running and not quarantined.
     pub able: usize,
-    /// How many make a majority of the cluster.
+    /// The size of a majority of the whole cluster.
     pub quorum: usize,
-    /// The present leader is among them.
+    /// Whether the group contains the current leader.
     pub leads: bool,
 }
 
 impl Strength {
-    /// Whether the group can elect a leader and commit.
+    /// Returns whether the group can elect a leader and commit.
     #[must_use]
     pub const fn has_quorum(self) -> bool {
         self.able >= self.quorum
     }
 }
 
-/// A partition being drawn up.
+/// A partition that is being edited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Draft {
-    /// Each member and where it is put, by id.
+    /// Each member and its side, sorted by id.
     pub places: Vec<(NodeId, Side)>,
-    /// Which member keys move.
+    /// The index of the selected node.
     pub cursor: usize,
-    /// Which member the mouse took hold of last.
+    /// The index of the member that the mouse is dragging.
     pub dragged: Option<usize>,
-    /// The preset that was taken last.
+    /// The most recently applied preset.
     pub preset: Option<Preset>,
-    /// Why it was not applied.
+    /// The reason why the draft could not be applied.
     pub complaint: Option<&'static str>,
 }
 
 impl Draft {
-    /// A draft of what holds now: nodes that reach each other, over others too, are in one group.
+    /// Creates a draft of the current partition. Nodes that are connected, even indirectly, share a
+    /// group.
     #[must_use]
     pub fn of(view: &ClusterView) -> Self {
         let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
@@ -121,7 +119,7 @@ impl Draft {
         self.preset = None;
     }
 
-    /// Takes the preset after the last one.
+    /// Applies the next preset in the cycle.
     pub fn next_preset(&mut self, view: &ClusterView) {
         let next =
             self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
@@ -131,7 +129,7 @@ impl Draft {
         let leader_at = self.places.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
         for (at, (id, side)) in self.places.iter_mut().enumerate() {
             let leads = Some(*id) == leader;
-            // Neighbours stay together, so that one wall in the picture divides the groups.
+            // Neighbors stay together, so that one wall in the diagram divides the groups.
             let place = (leader_at + count - at - 1) % count;
             *side = Side::Group(match preset {
                 Preset::LeaderInMinority => usize::from(!leads && place + 1 >= small.max(1)),
@@ -149,7 +147,7 @@ impl Draft {
         self.places.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
     }
 
-    /// The sides that have members; a node that is alone is a side of one.
+    /// Returns the non-empty sides and their members. Each isolated node is a side of its own.
     #[must_use]
     pub fn sides(&self) -> Vec<(Side, Vec<NodeId>)> {
         let groups = (0..GROUPS).map(Side::Group).map(|side| (side, self.members(side)));
@@ -157,20 +155,20 @@ impl Draft {
         groups.filter(|(_, members)| !members.is_empty()).chain(alone).collect()
     }
 
-    /// What an operation would be given: the groups that are not empty; who is in none is alone.
+    /// Returns the non-empty groups for a partition operation. Nodes in no group are isolated.
     #[must_use]
     pub fn groups(&self) -> Vec<Vec<NodeId>> {
         (0..GROUPS).map(|group| self.members(Side::Group(group))).filter(|members| !members.is_empty()).collect()
     }
 
-    /// Whether it cuts any link at all.
+    /// Returns whether the draft cuts any link.
     #[must_use]
     pub fn cuts(&self) -> bool {
         let first = self.places.first().map(|(_, side)| *side);
         self.places.iter().any(|(_, side)| *side == Side::Alone && self.places.len() > 1 || Some(*side) != first)
     }
 
-    /// What these nodes could do by themselves.
+    /// Returns the voting strength of `members` when cut off from the other nodes.
     #[must_use]
     pub fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
         let able = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
@@ -183,42 +181,43 @@ impl Draft {
     }
 }
 
-/// Where the parts of the editor are, for drawing it and for the mouse.
+/// The geometry of the partition editor, shared by drawing and mouse handling.
 #[derive(Clone, Copy, Debug)]
 pub struct EditorLayout {
-    /// With its frame.
+    /// The editor's area, including its frame.
     pub place: Rect,
-    /// Columns of a node's mark, name and role.
+    /// The width of a node's selection marker, name and role.
     pub label: u16,
-    /// The first node that is shown, and how many are.
+    /// The index of the first visible node.
     pub first: usize,
     pub rows: usize,
 }
 
 impl EditorLayout {
-    /// Columns of a group.
+    /// The width of a group's column.
     pub const GROUP: u16 = 4;
 
-    /// The editor within `body`, for names of so many columns.
+    /// Lays out the editor within `body`. `names` is the width of the longest node name.
     #[must_use]
     pub fn new(draft: &Draft, body: Rect, names: u16) -> Self {
         let count = u16::try_from(draft.places.len()).unwrap_or(u16::MAX);
         let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
-        // It stands where one with two sides would and grows downwards, so that rows do not move under the mouse.
+        // Center the editor as if there were two sides, and let it grow downward, so that rows do
+        // not move under the mouse.
         let usual = elements::middle(body, 84, count.saturating_add(9));
         let place = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
         let rows = usize::from(place.height.saturating_sub(below + 2).max(1)).min(draft.places.len());
         Self { place, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
     }
 
-    /// The place in the draft of the node in whose row a cell is.
+    /// Returns the index of the node at a screen position.
     #[must_use]
     pub fn node_at(&self, x: u16, y: u16) -> Option<usize> {
         let row = usize::from(y.checked_sub(self.place.y + 2)?);
         (self.place.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
     }
 
-    /// The side whose column this is.
+    /// Returns the side whose column contains `x`.
     #[must_use]
     pub fn side_at(&self, x: u16) -> Option<Side> {
         match usize::from(x.checked_sub(self.place.x + 1 + self.label)? / Self::GROUP) {

@@ -1,8 +1,7 @@
-//! Where the nodes of a picture stand: on a ring, or side by side where there are too many for one.
+//! Positions the nodes of the diagram on a ring, or in rows if a ring does not fit.
 //!
-//! Kept true: places depend on the number of nodes and on the room, never on what the nodes do, so none moves when roles change;
-//! cards neither overlap nor leave the area.
-//! Not here: how they are drawn (`view/picture/`).
+//! Positions depend only on the node count and the area, so nodes do not move when roles change.
+//! Cards never overlap or leave the area.
 
 use std::f64::consts::TAU;
 
@@ -11,34 +10,35 @@ use ratatui::layout::{Position, Rect};
 use crate::model::{ClusterView, NodeView, RunState};
 use crate::raft::NodeId;
 
-/// Columns and rows of a card with its frame, the largest first.
+/// The possible card sizes, including the frame, largest first.
 const CARDS: [(u16, u16); 4] = [(28, 7), (24, 4), (23, 3), (17, 3)];
 
-/// Cards take this part of the area at most, in percent: the rest is for what goes between them.
+/// The maximum percentage of the area that cards may cover. The rest is for links and messages.
 const COVERED: u32 = 33;
 
-/// Cells between two cards at least: a message must be seen on its way.
+/// The minimum number of cells between two cards, so that a moving message is visible.
 const WAY_LEAST: usize = 3;
 
-/// Columns of a tile, the widest first.
+/// The possible tile widths, widest first.
 const TILES: [u16; 4] = [26, 17, 9, 5];
 
-/// More nodes than these are drawn as a heat grid.
+/// Clusters with more nodes than this are drawn as a heat grid.
 const TILES_MAX: usize = 30;
-/// Columns before each row of a heat grid, for the name of its first node.
+/// The width of a heat grid's row label, which names the row's first node.
 pub const HEAT_LABEL: u16 = 6;
 
-/// Rows from which on the last one says what the cluster is doing.
+/// The minimum height at which the diagram has a caption.
 const CAPTION_FROM: u16 = 9;
 
-/// What is left for the nodes within the frame of the picture.
+/// Returns the part of the diagram that is available for nodes, excluding the caption.
 #[must_use]
 pub const fn room(inner: Rect) -> Rect {
     let caption = if inner.height >= CAPTION_FROM { 1 } else { 0 };
     Rect { height: inner.height - caption, ..inner }
 }
 
-/// The order of the nodes in the picture. A new node sits next to one that is down, so that it ends up in its place if it replaces it.
+/// The order of the nodes in the diagram. A new node is placed next to a crashed one, so that a
+/// replacement ends up in the same position.
 #[derive(Clone, Debug, Default)]
 pub struct Seats(Vec<NodeId>);
 
@@ -59,21 +59,21 @@ impl Seats {
     }
 }
 
-/// A place for each node.
+/// The area of each node in the diagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Places {
     /// Cards, clockwise from the top.
     Ring(Vec<Rect>),
-    /// Cards, row by row, with nothing in between.
+    /// Cards in rows, without links between them.
     Grid(Vec<Rect>),
-    /// Tiles of one row, row by row; those for which there is no room are missing.
+    /// One-line tiles in rows. Tiles that do not fit are omitted.
     Tiles(Vec<Rect>),
-    /// One sign for each node, in rows of whole tens; those for which there is no room are missing.
+    /// One symbol per node, in rows that are multiples of ten. Nodes that do not fit are omitted.
     Heat(Vec<Rect>),
 }
 
 impl Places {
-    /// In the order of the nodes.
+    /// Returns the areas, in node order.
     #[must_use]
     pub fn all(&self) -> &[Rect] {
         let (Self::Ring(all) | Self::Grid(all) | Self::Tiles(all) | Self::Heat(all)) = self;
@@ -81,7 +81,7 @@ impl Places {
     }
 }
 
-/// Places for so many nodes.
+/// Lays out `count` nodes within `area`.
 #[must_use]
 pub fn places(area: Rect, count: usize) -> Places {
     if count > TILES_MAX {
@@ -112,9 +112,10 @@ fn ring(area: Rect, count: usize, (width, height): (u16, u16)) -> Option<Vec<Rec
     let (free_x, free_y) = (f64::from(area.width - width) / 2.0, f64::from(area.height - height) / 2.0);
     let place = |at: usize| {
         let angle = TAU * at as f64 / count as f64 - TAU / 4.0;
-        // A single node stands in the middle.
+        // A single node is centered.
         let (x, y) = if count == 1 { (0.0, 0.0) } else { (angle.cos(), angle.sin()) };
-        // With an odd number of nodes none is at the bottom of the ring, so it is stretched to use those rows.
+        // An odd number of nodes leaves the bottom of the ring empty, so stretch the ring to use
+        // those rows.
         let lowest = if count % 2 == 1 && count > 1 { (TAU / 2.0 / count as f64).cos() } else { 1.0 };
         let (x, y) = ((free_x * (1.0 + x)).round() as u16, (2.0 * free_y * (1.0 + y) / (1.0 + lowest)).round() as u16);
         Rect { x: area.x + x, y: area.y + y, width, height }
@@ -136,7 +137,7 @@ fn tiles(area: Rect, count: usize) -> Vec<Rect> {
 }
 
 fn heat(area: Rect, count: usize) -> Vec<Rect> {
-    // The last row names the nodes that are in trouble.
+    // Reserve the last row for the names of unhealthy nodes.
     let (width, height) = (area.width.saturating_sub(HEAT_LABEL), area.height.saturating_sub(1));
     let wanted = count.div_ceil(usize::from(height.max(1))).next_multiple_of(10);
     let columns = u16::try_from(wanted).unwrap_or(u16::MAX).min(width / 2);
@@ -144,7 +145,7 @@ fn heat(area: Rect, count: usize) -> Vec<Rect> {
     in_rows(Rect { x: area.x + HEAT_LABEL, y: area.y, width, height }, count, cell, usize::from(columns))
 }
 
-/// Places of one row each, so many side by side, as far as there is room.
+/// Returns up to `count` one-line areas, arranged in `columns` columns.
 fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
     let rows = usize::from(area.height);
     let place = |at: usize| Rect {
@@ -156,13 +157,14 @@ fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
     (0..count.min(columns * rows)).map(place).collect()
 }
 
-/// The cells of the link from one card to another, outside both.
+/// Returns the cells of the link from one card to another, outside both.
 #[must_use]
 pub fn path(from: Rect, to: Rect) -> Vec<Position> {
     route(from, to).into_iter().filter(|cell| !from.contains(*cell) && !to.contains(*cell)).collect()
 }
 
-/// The cells from the middle of one card to the middle of another. Each shares a side with the next, and the way back is the same.
+/// Returns the edge-adjacent cells that connect the centers of two cards. Both directions use the
+/// same cells.
 #[must_use]
 pub fn route(from: Rect, to: Rect) -> Vec<Position> {
     if (to.x, to.y) < (from.x, from.y) {

@@ -1,9 +1,6 @@
-//! The way through a recording: the cluster as it was, a step forward, a step back.
+//! Plays and steps through a recording, either from a file or from the live session's history.
 //!
-//! The console over a live cluster looks back with it too: what it saw is always recorded.
-//!
-//! Kept true: what is shown of a moment is what was known then; nothing that is done here reaches a cluster.
-//! Not here: how recordings are kept (`recording/`), its keys (`update/replay.rs`).
+//! Each moment shows only what was known at that time. Nothing done in a replay reaches a cluster.
 
 use std::sync::Arc;
 
@@ -22,7 +19,7 @@ use crate::model::grammar::Grammar;
 use crate::model::{Can, Capabilities, ClusterView, Observation, Past};
 use crate::recording::{Record, Recorded, RecordedLayout, Recording};
 
-/// Its place in [`SPEEDS`] that plays as it was.
+/// The index of normal speed in [`SPEEDS`].
 const AS_IT_WAS: usize = 4;
 
 /// How long a cluster in slow motion may take to start, in milliseconds.
@@ -30,7 +27,7 @@ const STARTUP_MS: u64 = 8_000;
 
 const NO: Can = Can::No("history is read-only");
 
-/// Nothing can be done to what is over.
+/// The capabilities of a replay, which allow no operations.
 pub const CAPABILITIES: Capabilities = Capabilities {
     crash: NO,
     restart: NO,
@@ -47,19 +44,20 @@ pub const CAPABILITIES: Capabilities = Capabilities {
     is_own: false,
 };
 
-/// A recording, and how far it was gone through.
+/// A recording with a playback position.
 #[derive(Debug)]
 pub struct Replay {
     recording: Recording,
-    /// All that was told, up to the end.
+    /// All events of the recording.
     events: Events,
     told: ToldEntries,
     past: Arc<Past>,
     /// The layouts of a file, each with the time from which it was shown.
     layouts: Vec<(u64, RecordedLayout)>,
-    /// The times in a file at which something happened, in rising order.
+    /// The times at which the cluster changed, in ascending order. Set only for recordings from a
+    /// file.
     changes_ms: Vec<u64>,
-    /// The open block, its records, and how many of them are over.
+    /// The index of the block that is decoded in `records`.
     block: usize,
     records: Vec<Recorded>,
     over: usize,
@@ -67,14 +65,14 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// The recording of a console that still sees its cluster, at its end.
+    /// Creates a replay of the live session, positioned at its end.
     #[must_use]
     pub fn of_session(state: &State, recording: Recording) -> Self {
         let (events, told) = (state.events.clone(), state.told.clone());
         Self::new(recording, events, told, Arc::clone(&state.view.past), true)
     }
 
-    /// A recording that was read from a file, at its beginning.
+    /// Creates a replay of a recording from a file, positioned at its start.
     #[must_use]
     pub fn of_file(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
@@ -119,8 +117,9 @@ impl Replay {
         replay
     }
 
-    /// Goes to the first moment at which all nodes follow a leader, or else to the first with any report. Only the first blocks
-    /// are searched, so that an outage at the start of a recording is not skipped.
+    /// Goes to the first moment at which all nodes follow a leader, or else to the first with any
+    /// report. Only the first blocks are searched, so that an outage at the start of a recording is
+    /// not skipped.
     pub fn skip_startup(&mut self) {
         let until_ms = self.position.first_ms + STARTUP_MS;
         let blocks = self.recording.blocks.iter().take_while(|block| block.first_ms <= until_ms);
@@ -136,13 +135,14 @@ impl Replay {
         }
     }
 
-    /// The layout that the user saw at this moment, if it was recorded.
+    /// Returns the layout that the user saw at this moment, if it was recorded.
     #[must_use]
     pub fn layout(&self) -> Option<RecordedLayout> {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
     }
 
-    /// The time since the previous change in a file and the time until the next, in milliseconds. Its start and end count as changes.
+    /// Returns the time since the previous change in a file and the time until the next, in
+    /// milliseconds. Its start and end count as changes.
     #[must_use]
     pub fn distance_to_changes_ms(&self) -> (u64, u64) {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
@@ -153,7 +153,7 @@ impl Replay {
         )
     }
 
-    /// All that was told, the newest last.
+    /// Returns all events of the recording, oldest first.
     #[must_use]
     pub const fn events(&self) -> &Events {
         &self.events
@@ -164,14 +164,14 @@ impl Replay {
         &self.position
     }
 
-    /// Opens a block at its beginning. One that cannot be read is empty.
+    /// Decodes a block and moves to its start. An unreadable block is treated as empty.
     fn open(&mut self, block: usize) {
         self.block = block;
         self.records = self.recording.blocks.get(block).and_then(|block| block.records().ok()).unwrap_or_default();
         self.over = 0;
     }
 
-    /// Goes there; `false` if it stands at the end and is to go on.
+    /// Moves the playback position. Returns `false` on an attempt to move past the end.
     pub fn seek(&mut self, seek: Seek) -> bool {
         let Position { at_ms, first_ms, last_ms, .. } = self.position;
         match seek {
@@ -196,7 +196,7 @@ impl Replay {
             Seek::First => self.go(first_ms),
             Seek::Last => self.go(last_ms),
             Seek::Play => {
-                // From the end it begins again.
+                // Playing from the end restarts the recording.
                 if !self.position.is_playing && at_ms >= last_ms {
                     self.go(first_ms);
                 }
@@ -210,7 +210,7 @@ impl Replay {
         true
     }
 
-    /// Lets so much of the viewer's time pass, in milliseconds; `false` once the end is reached.
+    /// Advances playback by `passed_ms` of real time. Returns `false` once the end is reached.
     pub fn play(&mut self, passed_ms: u64) -> bool {
         let (recorded, real) = SPEEDS[self.position.speed];
         let to_ms = self.position.at_ms + (passed_ms * recorded / real).max(1);
@@ -229,14 +229,15 @@ impl Replay {
         self.position.at_ms = to_ms;
     }
 
-    /// Takes the time from the record that was told last.
+    /// Sets the playback time to that of the last played record.
     fn note_position(&mut self) {
         let last = self.over.checked_sub(1).and_then(|last| self.records.get(last));
         let before = self.recording.blocks.get(self.block).map_or(0, |block| block.first_ms);
         self.position.at_ms = last.map_or(before, |last| last.at_ms);
     }
 
-    /// Moments of the open block at which a view shows something that was told before it: how many records are over then.
+    /// Returns the record offsets in the current block at which stepping stops. Each offset follows
+    /// the first view after an event.
     fn stops(&self) -> Vec<usize> {
         let mut is_told = false;
         let mut stops = Vec::new();
@@ -285,11 +286,11 @@ impl Replay {
         }
     }
 
-    /// The cluster as it was, with what was known of it then.
+    /// Returns the cluster view at the playback position.
     #[must_use]
     pub fn view(&self) -> Arc<ClusterView> {
         let here = self.records.iter().take(self.over).rev().find_map(|recorded| view_in(&recorded.record));
-        // A block begins with what was told before its first view.
+        // A block may start with events before its first view, so fall back to earlier blocks.
         let before = || {
             let blocks = self.recording.blocks.iter().take(self.block).rev();
             blocks
@@ -302,12 +303,12 @@ impl Replay {
         Arc::new(view)
     }
 
-    /// Puts the moment on the screen. What a person has chosen stays as it is: sizes, colours, panes, the selected node.
+    /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
     pub fn show(&self, state: &mut State) {
         let view = self.view();
         let is_over = |line: &&EventLine| happened_us(line) <= view.now_us.cast_signed();
         let past = || self.events.lines.iter().filter(is_over);
-        // As on the live dashboard, old milestones outlast old routine.
+        // As on the live dashboard, drop old routine events before old milestones.
         let dropped = past().count().saturating_sub(EVENTS_KEPT);
         let kept = past().enumerate().filter(|(place, line)| *place >= dropped || line.milestone.is_some());
         let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
@@ -340,7 +341,7 @@ fn view_in(record: &Record) -> Option<ClusterView> {
     if let Record::View(view) = record { Some((**view).clone()) } else { None }
 }
 
-/// Tells a console what another was told.
+/// Applies a record to `state` as if it had arrived from a live session.
 fn hear(state: &mut State, history: &mut History, record: Record) {
     match record {
         Record::View(mut view) => {

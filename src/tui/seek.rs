@@ -1,31 +1,31 @@
 //! Positions in a recording, and the ways to move between them.
 
-/// How fast it plays: real time of the recording for each of the viewer's.
+/// The playback speeds, as ratios of recorded time to real time.
 pub const SPEEDS: [(u64, u64); 8] = [(1, 20), (1, 10), (1, 5), (1, 2), (1, 1), (2, 1), (5, 1), (20, 1)];
 
-/// A way through a recording.
+/// A playback command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Seek {
-    /// To the next moment at which something was told, or to the one before.
+    /// Moves to the next or previous event.
     Step {
         forward: bool,
     },
-    /// So many milliseconds on, or back.
+    /// Moves by this many milliseconds, backward if negative.
     By(i64),
-    /// To a moment of cluster time, in microseconds.
+    /// Moves to this cluster time, in microseconds.
     At(u64),
     First,
-    /// Play, or stand still.
+    /// Toggles between playing and paused.
     Play,
     /// Play faster, or slower.
     Speed {
         faster: bool,
     },
-    /// To its end; from there back to a cluster that lives.
+    /// Moves to the end, which returns a live session to the live view.
     Last,
 }
 
-/// Where a console is that looks at a recording.
+/// The playback position and speed of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Position {
     /// Real time since the recording began, in milliseconds.
@@ -35,8 +35,8 @@ pub struct Position {
     /// The cluster time at the end, in microseconds.
     pub last_us: u64,
     pub is_playing: bool,
-    /// A place in [`SPEEDS`].
+    /// An index into [`SPEEDS`].
     pub speed: usize,
-    /// There is a cluster to go back to.
+    /// Whether the recording belongs to a live session.
     pub is_live: bool,
 }

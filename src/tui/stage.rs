@@ -1,25 +1,25 @@
-//! Scenes on the screen: the show, and whether it is seen.
+//! Presentation mode, which shows scenes with large text and the cluster diagram.
 //!
-//! Not here: the show itself (`drill/scene/show.rs`), its keys (`update/stage.rs`), how it is drawn (`view/stage.rs`).
+//! Scenes advance only while they are on screen. The layout stays fixed between steps.
 
 use std::sync::Arc;
 
 use crate::drill::scene::{Scene, Show};
 
-/// The stage of a console that was started to present.
+/// The state of a presentation.
 #[derive(Clone, Debug)]
 pub struct Presentation {
     pub show: Show,
-    /// The scenes are on the screen, and go on. Otherwise the whole dashboard is there, and they wait.
+    /// Whether the scenes are displayed. They pause while the full dashboard is shown.
     pub is_active: bool,
     /// The speaker has selected a node.
     pub shows_selection: bool,
-    /// What the speaker was told last.
+    /// The speaker's notes that were last written.
     pub notes: String,
 }
 
 impl Presentation {
-    /// The first of these scenes; `None` where there is none.
+    /// Starts at the first scene. Returns `None` if there are no scenes.
     #[must_use]
     pub fn begin(scenes: Vec<Scene>) -> Option<Self> {
         let show = (!scenes.is_empty()).then(|| Show::begin(Arc::new(scenes)))?;

@@ -1,10 +1,6 @@
-//! Everything that the screen depends on.
+//! The dashboard's state, which is the only input to drawing.
 //!
-//! Time comes in with [`UiEvent::Tick`](super::event::UiEvent::Tick), sizes with `Resize`, the cluster with `View` and
-//! `Observed`; a view reads nothing else.
-//!
-//! Kept true: what was asked (`asked`) and what the cluster reported (`view`) are never mixed.
-//! Not here: who changes it (`update/`), how it is drawn (`view/`).
+//! Pending requests are kept apart from the cluster view, so a request is never shown as a fact.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -37,59 +33,57 @@ use crate::model::{Capabilities, ClusterView, NodeView, Operation, OperationId, 
 use crate::raft::{Index, NodeId};
 use crate::recording::RecordedLayout;
 
-/// How many lines are kept of each history.
+/// The maximum number of lines in each prompt history.
 pub const HISTORY_KEPT: usize = 200;
 
-/// The load that an empty line asks for, in commands a second.
+/// The load rate used when the prompt is left empty, in commands per second.
 pub const LOAD_RATE: &str = "20";
 
-/// What has the keys: the main screen, a line being typed, or what lies over the screen.
+/// The panel that receives keyboard input.
 #[derive(Clone, Debug)]
 pub enum InputMode {
     Browse,
-    /// A line is typed.
     Prompt(Prompt),
-    /// Nodes are sorted into groups; nothing is applied yet.
+    /// The partition editor.
     Partition(Draft),
-    /// A change of the members is drawn up; nothing is applied yet.
+    /// The members editor.
     Members(MembersDraft),
-    /// How the cluster got where it is.
+    /// The timeline of terms, leaders and faults.
     Timeline(Timeline),
-    /// Drills, and the one that runs.
+    /// The list of drills, or the running drill.
     Drills(Drills),
-    /// The list of keys.
     Help(Help),
     /// The list of Raft groups.
     Groups(Help),
-    /// The detail of something, scrolled down by so many lines.
+    /// A scrollable detail page.
     Detail {
         of: Detail,
-        /// Number of lines scrolled down.
+        /// The scroll offset, in lines.
         scroll: u16,
     },
-    /// The console asks something.
+    /// A modal dialog.
     Dialog(Dialog),
 }
 
-/// What a typed line is for.
+/// The purpose of a prompt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromptKind {
-    /// A command of the machine.
+    /// A command for the state machine.
     Submit,
     /// A key to read.
     Read,
-    /// Commands a second.
+    /// A load rate in commands per second.
     Load,
     Command,
-    /// What the focused pane is to show.
+    /// A filter for the focused pane.
     Filter,
 }
 
 impl PromptKind {
-    /// All kinds; each has its history.
+    /// All prompt kinds. Each has its own history.
     pub const ALL: [Self; 5] = [Self::Submit, Self::Read, Self::Load, Self::Command, Self::Filter];
 
-    /// What stands before the line.
+    /// Returns the label shown before the input.
     #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
@@ -101,7 +95,7 @@ impl PromptKind {
         }
     }
 
-    /// What can be typed, shown while the line is empty.
+    /// Returns example input, shown while the line is empty.
     #[must_use]
     pub fn placeholder(self, grammar: Grammar) -> Cow<'static, str> {
         match self {
@@ -113,7 +107,7 @@ impl PromptKind {
         }
     }
 
-    /// Its place among the histories.
+    /// Returns the index of this kind's history.
     #[must_use]
     pub const fn slot(self) -> usize {
         match self {
@@ -126,60 +120,56 @@ impl PromptKind {
     }
 }
 
-/// A line being typed.
+/// The state of the open prompt.
 #[derive(Clone, Debug)]
 pub struct Prompt {
-    /// What the line is for.
     pub kind: PromptKind,
-    /// The line with its cursor.
     pub input: tui_input::Input,
-    /// Which line of the history is shown, counted from the newest; `None`: the line as typed.
+    /// The recalled history entry, counted from the newest, or `None` for newly typed text.
     pub recalled: Option<usize>,
-    /// The line as typed, while older ones are shown.
+    /// The typed text, saved while the user browses the history.
     pub draft: String,
     /// Why the line could not be run.
     pub error: Option<String>,
-    /// A character was typed that nobody could see in the line; it was left out, so the line is not what was meant.
+    /// An invisible character that was typed and dropped. While this is set, the line cannot be
+    /// submitted.
     pub hidden: Option<char>,
-    /// What Tab offers, until another key is pressed.
+    /// The current Tab completions. Any other key clears them.
     pub completions: Option<Completions>,
 }
 
-/// What is searched for in the open page.
+/// A search within the open page.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
     pub input: tui_input::Input,
-    /// Keys go to `input`; after Enter they go to the page again.
+    /// Whether keys edit the search text. Enter returns them to the page.
     pub is_typed: bool,
 }
 
-/// The list of keys being searched.
+/// The filter and selection of a searchable list.
 #[derive(Clone, Debug, Default)]
 pub struct Help {
-    /// The text to search for.
     pub filter: tui_input::Input,
-    /// Which of the rows that match is selected.
+    /// The index of the selected row among those that match the filter.
     pub selected: usize,
 }
 
 /// An operation that is not answered yet.
 #[derive(Clone, Debug)]
 pub struct PendingOperation {
-    /// The number that it was sent with.
+    /// The request id.
     pub id: OperationId,
-    /// What was asked, as it is written on the command line; clean.
+    /// The operation as a sanitized command line.
     pub line: String,
     pub operation: Operation,
-    /// What takes it back, if it is a fault.
+    /// The operations that undo this one, if it is a fault.
     pub undo: Vec<Operation>,
 }
 
 /// Everything that the screen depends on.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// Columns of the terminal.
     pub width: u16,
-    /// Rows of the terminal.
     pub height: u16,
     /// Real time since the console started, in milliseconds.
     pub now_ms: u64,
@@ -193,17 +183,15 @@ pub struct State {
     pub grammar: Grammar,
     /// What was looked at when somebody asked why.
     pub why_about: Option<Topic>,
-    /// Which key does what.
     pub keymap: Keymap,
-    /// What has the keys.
     pub mode: InputMode,
-    /// Which pane has the focus.
     pub focus: Pane,
     /// Whether it is alone on the screen.
     pub zoomed: bool,
-    /// The picture of the cluster is shown: above the table of nodes, or in its place if both do not fit.
+    /// The diagram of the cluster is shown: above the table of nodes, or in its place if both do
+    /// not fit.
     pub picture: bool,
-    /// The user has not chosen a layout, so `picture` follows the size of the terminal.
+    /// The user has not chosen a layout, so `diagram` follows the size of the terminal.
     pub is_layout_automatic: bool,
     /// Messages on their way in it.
     pub flights: Flights,
@@ -225,11 +213,9 @@ pub struct State {
     pub comparison: BranchComparison,
     /// What the panes show of nodes and events.
     pub filters: Filters,
-    /// The order of the nodes.
     pub order: NodeOrder,
     /// The columns of their table, of [`super::filters::COLUMNS`]; empty: as many as fit.
     pub columns: Vec<String>,
-    /// How the log matrix is scrolled.
     pub log: LogScroll,
     /// The entry that was moved to.
     pub entry: Option<Index>,
@@ -281,7 +267,7 @@ pub struct State {
 }
 
 impl State {
-    /// A console over a cluster, before any key.
+    /// Returns a console over a cluster, before any key.
     #[must_use]
     pub fn new(view: Arc<ClusterView>, capabilities: Capabilities) -> Self {
         let selected = view.nodes.first().map_or(NodeId(1), |node| node.id);
@@ -343,13 +329,13 @@ impl State {
         }
     }
 
-    /// Real time of the cluster now, in microseconds: as reported, and what passed since.
+    /// Returns the session's real time in microseconds, extrapolated from the last view.
     #[must_use]
     pub fn real_us(&self) -> u64 {
         self.view.real_us + self.since_view_us()
     }
 
-    /// Real time since the cluster reported last, in microseconds.
+    /// Returns the real time since the last view arrived, in microseconds.
     #[must_use]
     pub fn since_view_us(&self) -> u64 {
         if self.replay.is_some() {
@@ -358,38 +344,40 @@ impl State {
         self.now_ms.saturating_sub(self.view_at_ms) * 1000
     }
 
-    /// What is left now of a time that was left when the cluster reported, in microseconds.
+    /// Returns what remains of a countdown that stood at `left_us` in the last view.
     #[must_use]
     pub fn left_us(&self, left_us: u64) -> u64 {
         left_us.saturating_sub(self.since_view_us())
     }
 
-    /// Whether the prompt has signs on whose width terminals differ: a part of one may stay behind on the screen.
+    /// Returns whether the prompt contains emoji. Terminals disagree on their width, which can
+    /// leave stray cells on screen.
     #[must_use]
     pub fn is_typing_emoji(&self) -> bool {
         matches!(&self.mode, InputMode::Prompt(prompt) if prompt.input.value().chars().any(|c| c >= '\u{1f000}'))
     }
 
-    /// How old a node's last report is, in microseconds; `None` for one in this process, or before it reported.
+    /// Returns the age of a node's last report in microseconds, or `None` if the node is in-process
+    /// or has not reported.
     #[must_use]
     pub fn age_us(&self, node: &NodeView) -> Option<u64> {
         node.reach.as_ref()?.age_us.map(|age| age + self.since_view_us())
     }
 
-    /// How old the last report is of a node that runs, as far as is known, if it is old.
+    /// Returns the age of a running node's last report, if that report is stale.
     #[must_use]
     pub fn stale_us(&self, node: &NodeView) -> Option<u64> {
-        // Processes that stand still because they were told to are as they were.
+        // Reports do not become stale while the user has paused the cluster.
         self.age_us(node).filter(|age| node.is_running() && !self.view.stopped && *age >= STALE_US)
     }
 
-    /// Whether messages are on their way on the screen.
+    /// Returns whether the diagram shows messages in flight.
     #[must_use]
     pub fn shows_flights(&self) -> bool {
         self.picture && !self.view.stopped && !self.flights.is_empty()
     }
 
-    /// Whether something moves on the screen by itself.
+    /// Returns whether an animation needs further frames.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         // Heartbeats move only when a view arrives, so that a quiet cluster needs few frames.
@@ -399,13 +387,14 @@ impl State {
             && self.flights.iter().any(|flight| !flight.is_quiet)
     }
 
-    /// The words that the rows of the open page must have; empty: all rows are shown.
+    /// Returns the search text of the open page, which is empty if there is no search.
     #[must_use]
     pub fn searched(&self) -> &str {
         self.search.as_ref().map_or("", |search| search.input.value().trim())
     }
 
-    /// The keys that apply an action to a node: `c`, or `3 then c` if the node is not selected.
+    /// Returns the keys that apply an action to a node: `c`, or `3 then c` if the node is not
+    /// selected.
     #[must_use]
     pub fn keys_for(&self, node: NodeId, action: BrowseAction) -> String {
         let key = self.keymap.key_of(action);
@@ -416,7 +405,7 @@ impl State {
         }
     }
 
-    /// The layout, for a recording.
+    /// Returns the current layout in the form that recordings store.
     #[must_use]
     pub fn layout(&self) -> RecordedLayout {
         RecordedLayout {
@@ -436,14 +425,14 @@ impl State {
         (self.selected, self.shows_all_events) = (layout.selected, layout.shows_all_events);
     }
 
-    /// The selected node, if it is still a member.
+    /// Returns the selected node, if it is still a member.
     #[must_use]
     pub fn selected_node(&self) -> Option<&NodeView> {
         self.view.node(self.selected)
     }
 }
 
-/// The show that is on the screen.
+/// Returns the running presentation, if it is on screen.
 #[must_use]
 pub fn shown(state: &State) -> Option<&Show> {
     state.stage.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)

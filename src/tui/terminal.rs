@@ -1,9 +1,8 @@
-//! The real terminal: taken at the start, given back at the end, whatever the end is.
+//! Sets up the terminal, reads its input, and restores it on exit.
 //!
-//! Kept true: after [`Screen`] is dropped and while suspended, the terminal is as it was found; [`restore`] is for whoever
-//! hears of a panic first (a panic of a node, on another thread, must not take the screen away).
-//! `Terminal::clear` is never called: it asks the terminal for its cursor, and the answer would be read as any other.
-//! Not here: what is drawn, what bytes mean (`input.rs`).
+//! The terminal is restored when [`Screen`] is dropped or suspended. A panic hook can call
+//! [`restore`], but must not do so when a node's thread panics. `Terminal::clear` is never called,
+//! because it queries the cursor position and the reply would be read as input.
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal as _, PipeReader, PipeWriter, Stdout, Write};
@@ -32,34 +31,34 @@ use super::event::UiEvent;
 use super::input::TerminalInput;
 use crate::util::codec::base64;
 
-/// Whether the terminal is ours at the moment.
+/// Whether the terminal is in raw mode and needs to be restored.
 static TAKEN: AtomicBool = AtomicBool::new(false);
 
-/// Whether the mouse is ours.
+/// Whether mouse capture is enabled.
 static MOUSE: AtomicBool = AtomicBool::new(false);
 
-/// A frame between these two is shown at once, however slowly it comes.
+/// The markers for synchronized output. The terminal displays everything between them at once.
 const FRAME_BEGINS: &str = "\x1b[?2026h";
 const FRAME_ENDS: &str = "\x1b[?2026l";
 
-/// Presses and the wheel, with coordinates of any size; no movements.
+/// Enables SGR reports of clicks, drags and the wheel, but not of plain mouse movement.
 const MOUSE_ON: &str = "\x1b[?1002h\x1b[?1006h";
 const MOUSE_OFF: &str = "\x1b[?1006l\x1b[?1002l";
 
-/// The terminal, while it is ours.
+/// The terminal in raw mode. Dropping this restores the terminal.
 pub struct Screen {
     terminal: Terminal<CrosstermBackend<BufWriter<Stdout>>>,
     keys: Option<Keys>,
-    /// What the terminal shows, if that is known.
+    /// The last frame drawn, or `None` if the terminal's contents are unknown.
     shown: Option<Buffer>,
-    /// The terminal keeps a frame back until it is whole.
+    /// Whether the terminal supports synchronized output.
     is_synchronized: bool,
 }
 
 impl Screen {
     pub fn take() -> io::Result<Self> {
         enter()?;
-        // How many colours there are was decided with the theme.
+        // The theme has already been reduced to the right color depth.
         force_colors();
         let made = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
         let terminal = made.inspect_err(|_| restore())?;
@@ -72,12 +71,12 @@ impl Screen {
         Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false })
     }
 
-    /// The terminal has said that it can keep a frame back until it is whole.
+    /// Enables synchronized output.
     pub const fn synchronize(&mut self) {
         self.is_synchronized = true;
     }
 
-    /// Takes the mouse, or gives it back.
+    /// Enables or disables mouse capture.
     pub fn use_mouse(&mut self, is_used: bool) -> io::Result<()> {
         if MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
             let mut out = io::stdout();
@@ -87,25 +86,26 @@ impl Screen {
         Ok(())
     }
 
-    /// Puts text on the terminal's clipboard (OSC 52). Whether the terminal does it cannot be known.
+    /// Copies text to the terminal's clipboard with OSC 52. The terminal does not confirm success.
     pub fn copy(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout();
         write!(out, "\x1b]52;c;{}\x1b\\", base64(text.as_bytes()))?;
         out.flush()
     }
 
-    /// Columns and rows.
+    /// Returns the terminal's width and height.
     pub fn size(&self) -> io::Result<(u16, u16)> {
         size()
     }
 
-    /// Draws a frame; `paint` also gets the last one, if that is known. Only what differs from the last one is written.
+    /// Draws a frame, writing only the changed cells. `paint` also receives the previous frame, if
+    /// known.
     pub fn draw(&mut self, paint: impl FnOnce(Option<&Buffer>, &mut Buffer)) -> io::Result<()> {
         // `Terminal::draw` would write cursor commands for each frame, even if nothing differs.
         self.terminal.autoresize()?;
         let mut frame = self.terminal.get_frame();
         paint(self.shown.as_ref(), frame.buffer_mut());
-        // Even an empty difference would write a reset of the style.
+        // Skip identical frames, because flushing even an empty diff writes a style reset.
         let same = self.shown.as_ref() == Some(frame.buffer_mut());
         if !same {
             self.shown = Some(frame.buffer_mut().clone());
@@ -119,7 +119,7 @@ impl Screen {
         Ok(())
     }
 
-    /// What the terminal shows, if that is known.
+    /// Returns the last frame drawn, or `None` if the terminal's contents are unknown.
     pub const fn shown(&self) -> Option<&Buffer> {
         self.shown.as_ref()
     }
@@ -131,7 +131,7 @@ impl Screen {
         self.terminal.resize(Rect { x: 0, y: 0, width, height })
     }
 
-    /// Waits for the next thing that the terminal says; `None`: it was closed.
+    /// Waits for the next input event. Returns `None` when the terminal is closed.
     pub async fn next(&mut self) -> Option<UiEvent> {
         match &mut self.keys {
             Some(keys) => keys.next().await,
@@ -139,14 +139,15 @@ impl Screen {
         }
     }
 
-    /// Gives the terminal back and stops this process until the shell brings it to the front again.
+    /// Restores the terminal and suspends the process until the shell resumes it.
     pub fn suspend(&mut self) -> io::Result<()> {
         self.keys = None;
         let has_mouse = MOUSE.load(Ordering::SeqCst);
         restore();
-        // As the terminal would: a shell waits until every process of the job has stopped.
+        // Stop the whole process group, as Ctrl-Z would, because the shell waits for every process
+        // of the job.
         let stopped = rustix::process::kill_current_process_group(rustix::process::Signal::TSTP);
-        // Here again: the shell has sent SIGCONT.
+        // Execution continues here after the shell sends SIGCONT.
         enter()?;
         self.use_mouse(has_mouse)?;
         self.keys = Some(Keys::open(TerminalInput::default())?);
@@ -155,11 +156,12 @@ impl Screen {
     }
 }
 
-/// What is typed, read by a thread of its own so that a slow program cuts no sequence; and how large the terminal is.
+/// Delivers input and resize events. A dedicated thread reads the input, so that a busy event loop
+/// cannot make escape sequences time out.
 struct Keys {
     events: UnboundedReceiver<UiEvent>,
     resized: Signal,
-    /// Closing it ends the thread.
+    /// Closing this pipe stops the reader thread.
     stop: Option<PipeWriter>,
     thread: Option<JoinHandle<()>>,
 }
@@ -170,7 +172,8 @@ impl Keys {
         let (stopped, stop) = io::pipe()?;
         let (tell, events) = unbounded_channel();
         let thread = std::thread::Builder::new().name("keys".into()).spawn(move || {
-            // The end of the events tells that the terminal is gone.
+            // On error the event channel closes, which tells the event loop that the terminal is
+            // gone.
             let _ = read_keys(input, &tty, &stopped, &tell);
         })?;
         Ok(Self { events, resized: signal(SignalKind::window_change())?, stop: Some(stop), thread: Some(thread) })
@@ -191,20 +194,23 @@ impl Keys {
 impl Drop for Keys {
     fn drop(&mut self) {
         drop(self.stop.take());
-        // It reads only what is there, so it is at its end soon; then the next key is the shell's.
+        // Wait for the thread, so that it cannot consume a key meant for the shell. Its reads never
+        // block.
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-/// The terminal that keys are read from. Standard input may be a pipe while the screen is shown.
+/// Returns the terminal that keys are read from. Standard input may be a pipe while the screen is
+/// shown.
 fn open_terminal() -> io::Result<OwnedFd> {
     let stdin = io::stdin();
     if stdin.is_terminal() && supports_poll(&stdin) {
         return stdin.as_fd().try_clone_to_owned();
     }
-    // macOS cannot poll `/dev/tty`, so the device is opened by its own name. That fails after `su`, where `/dev/tty` works.
+    // macOS cannot poll `/dev/tty`, so the device is opened by its own name. That fails after `su`,
+    // where `/dev/tty` works.
     let by_name = rustix::termios::ttyname(io::stdout(), Vec::new())
         .and_then(|name| rustix::fs::open(name, OFlags::RDONLY | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()));
     by_name.or_else(|_| File::open("/dev/tty").map(OwnedFd::from))
@@ -216,7 +222,7 @@ fn supports_poll(terminal: &io::Stdin) -> bool {
     poll(&mut polled, Some(&Timespec::default())).is_ok() && !polled[0].revents().contains(PollFlags::NVAL)
 }
 
-/// Reads until `stopped` is closed, or the terminal.
+/// Reads input until the `stopped` pipe or the terminal is closed.
 fn read_keys(
     mut input: TerminalInput,
     tty: &OwnedFd,
@@ -238,7 +244,7 @@ fn read_keys(
             return Ok(());
         }
         let mut events = Vec::new();
-        // What has arrived comes before what is late.
+        // Handle timeouts only when no input is waiting.
         if waiting[0].revents().is_empty() {
             input.pass(now_ms(), &mut events);
         } else {
@@ -270,7 +276,8 @@ fn enter() -> io::Result<()> {
     execute!(io::stdout(), EnterAlternateScreen, EnableBracketedPaste, Hide).inspect_err(|_| restore())
 }
 
-/// Gives the terminal back, if it is ours. Errors are of no use here: there is nobody left to tell.
+/// Restores the terminal if it is in raw mode. Errors are ignored, because they cannot be
+/// displayed.
 pub fn restore() {
     if TAKEN.swap(false, Ordering::SeqCst) {
         let mut out = io::stdout();
@@ -283,7 +290,8 @@ pub fn restore() {
     }
 }
 
-/// Makes the backend write colors even if `NO_COLOR` is set. The theme decides which there are.
+/// Makes the backend write colors even if `NO_COLOR` is set. The theme handles that variable
+/// itself.
 pub(super) fn force_colors() {
     force_color_output(true);
 }

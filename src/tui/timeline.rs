@@ -1,13 +1,11 @@
-//! The timeline: how much of the past it shows, and at which moment it is looked at.
+//! The timeline panel, which shows terms, leaders, faults and writes in lanes along a time axis.
 //!
-//! Times are the session's cluster time in microseconds, negative before it began.
-//!
-//! Kept true: the moment is always within what is shown.
-//! Not here: what there was (`model/past.rs`), how it is drawn (`view/timeline.rs`).
+//! Times are cluster time in microseconds, and are negative before the session began. The cursor is
+//! always visible. Periods without data are left blank.
 
 use super::event_log::EventLine;
 
-/// What it can show, in microseconds, and how that is called.
+/// The zoom levels, each as a duration in microseconds and a label.
 pub const SPANS: [(u64, &str); 6] = [
     (5_000_000, "5 s"),
     (15_000_000, "15 s"),
@@ -17,15 +15,15 @@ pub const SPANS: [(u64, &str); 6] = [
     (3_600_000_000, "1 h"),
 ];
 
-/// Most marks; the oldest goes.
+/// The maximum number of timeline marks. A further mark replaces the oldest.
 pub const MARKS_MAX: usize = 20;
 
 /// The open timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    /// Which of [`SPANS`] it shows.
+    /// The zoom level, as an index into [`SPANS`].
     pub span: usize,
-    /// The moment that is looked at; `None`: now, whenever that is.
+    /// The time under the cursor, or `None` to follow the present.
     pub at_us: Option<i64>,
 }
 
@@ -37,13 +35,14 @@ impl Timeline {
         Self { span: SPANS.iter().take_while(is_too_short).count(), at_us: None }
     }
 
-    /// How much it shows, in microseconds.
+    /// Returns the visible duration, in microseconds.
     #[must_use]
     pub fn span_us(&self) -> i64 {
         SPANS.get(self.span).map_or(60_000_000, |(us, _)| us.cast_signed())
     }
 
-    /// Its first and its last moment. It ends now, unless the moment that is looked at would be close to its beginning.
+    /// Returns the start and end of the visible period. The period ends now, unless that would put
+    /// the cursor in its first quarter.
     #[must_use]
     pub fn window(&self, now_us: u64) -> (i64, i64) {
         let (span_us, now_us) = (self.span_us(), now_us.cast_signed());
@@ -51,7 +50,7 @@ impl Timeline {
         (to_us - span_us, to_us)
     }
 
-    /// Looks so much later, or earlier; at the end it follows the present again.
+    /// Moves the cursor by `by_us`. On reaching the present, the timeline follows live data again.
     pub fn go(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
         let now_us = now_us.cast_signed();
         let at_us = self.at_us.unwrap_or(now_us).saturating_add(by_us).max(oldest_us);
@@ -59,7 +58,7 @@ impl Timeline {
     }
 }
 
-/// When an event happened.
+/// Returns an event's cluster time, which is negative for events before this session.
 #[must_use]
 pub fn happened_us(line: &EventLine) -> i64 {
     if line.earlier { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }

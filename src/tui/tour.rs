@@ -1,6 +1,7 @@
-//! The tour for people who see Raft for the first time: its steps, and when each ends.
+//! The guided tour for people who are new to Raft.
 //!
-//! The user presses the keys, and a step ends when the cluster shows the result. The tour only selects nodes and pauses the clock.
+//! The user presses the keys, and a step ends when the cluster shows the result. The tour itself
+//! only selects nodes and pauses the clock.
 
 use crate::insight::logs;
 use crate::model::{ClusterView, NodeView};
@@ -25,7 +26,7 @@ pub struct Tour {
     pub step: TourStep,
     /// The leader that the step is about.
     pub leader: Option<NodeId>,
-    /// The value of the write that the minority took.
+    /// The value that the minority's leader accepted but could not commit.
     pub lost: Option<String>,
     /// The number of applied commands when the step began.
     applied: u64,
@@ -37,7 +38,7 @@ impl Tour {
         Self { step, leader: view.leader().map(|leader| leader.id), lost: None, applied: view.clients.applied }
     }
 
-    /// The next step, if the cluster shows that this one is done.
+    /// Returns the next step, if the cluster shows that this one is done.
     #[must_use]
     pub fn next(&self, view: &ClusterView) -> Option<Self> {
         let is_settled = view.leader().is_some() && logs::standouts(view).is_empty();

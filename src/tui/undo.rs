@@ -1,22 +1,19 @@
-//! What takes back the faults that this console injected, the newest first.
-//!
-//! Kept true: a fault that has ended by itself is passed over.
-//! Not here: what takes a fault back (`model/impact.rs`).
+//! Tracks the operations that this console has sent, and how to undo its faults.
 
 use crate::model::{ClusterView, Operation, RunState, Target};
 
-/// How many are remembered.
+/// The maximum depth of the undo stack.
 const KEPT: usize = 50;
 
-/// A fault, and what takes it back.
+/// A fault and the operations that undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndoStep {
-    /// The fault as it was asked for; clean.
+    /// The fault as a sanitized command line.
     pub line: String,
     pub operations: Vec<Operation>,
 }
 
-/// The faults of this console.
+/// The faults that this console injected, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct UndoStack(Vec<UndoStep>);
 
@@ -28,7 +25,7 @@ impl UndoStack {
         }
     }
 
-    /// The newest that is still in force.
+    /// Removes and returns the newest active fault, discarding faults that have already ended.
     pub fn pop(&mut self, view: &ClusterView) -> Option<UndoStep> {
         while let Some(step) = self.0.pop() {
             if step.operations.iter().any(|operation| is_needed(view, operation)) {

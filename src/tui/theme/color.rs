@@ -1,10 +1,8 @@
-//! How far colours are apart, and how well text on them can be read.
-//!
-//! Not here: which colours a theme has (`file.rs`).
+//! Color distance, contrast, and conversion between color depths.
 
 use ratatui::style::Color;
 
-/// The red, green and blue of a colour; `None` for what only the terminal knows.
+/// Returns the components of an RGB color, or `None` for a palette color.
 #[must_use]
 pub const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
     match color {
@@ -13,7 +11,7 @@ pub const fn rgb(color: Color) -> Option<(u8, u8, u8)> {
     }
 }
 
-/// The light of a channel of sRGB, from 0 to 1.
+/// Converts an sRGB channel to linear intensity between 0 and 1.
 #[must_use]
 pub fn linear(channel: u8) -> f64 {
     let value = f64::from(channel) / 255.0;
@@ -24,14 +22,14 @@ fn luminance((r, g, b): (u8, u8, u8)) -> f64 {
     0.2126 * linear(r) + 0.7152 * linear(g) + 0.0722 * linear(b)
 }
 
-/// Contrast of two colours as WCAG 2 computes it: 1 to 21.
+/// Contrast of two colors as WCAG 2 computes it: 1 to 21.
 #[must_use]
 pub fn contrast(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     let (one, other) = (luminance(one), luminance(other));
     (one.max(other) + 0.05) / (one.min(other) + 0.05)
 }
 
-/// Lightness and the two axes of colour (`OKLab`).
+/// Converts an sRGB color to the `OKLab` color space.
 fn oklab((r, g, b): (u8, u8, u8)) -> [f64; 3] {
     let [red, green, blue] = [r, g, b].map(linear);
     let long = (0.412_221_470_8 * red + 0.536_332_536_3 * green + 0.051_445_992_9 * blue).cbrt();
@@ -44,7 +42,8 @@ fn oklab((r, g, b): (u8, u8, u8)) -> [f64; 3] {
     ]
 }
 
-/// How different two colours look: 0 for the same one, 1 for black and white.
+/// Returns the perceptual distance between two colors, from 0 for equal colors to 1 for black and
+/// white.
 #[must_use]
 pub fn difference(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     distance(one, other).sqrt()
@@ -54,7 +53,7 @@ fn distance(one: (u8, u8, u8), other: (u8, u8, u8)) -> f64 {
     oklab(one).iter().zip(oklab(other)).map(|(a, b)| (a - b).powi(2)).sum()
 }
 
-/// The colour of the 256-colour table that looks nearest.
+/// Returns the color of the 256-color table that looks nearest.
 #[must_use]
 pub fn nearest_indexed(color: Color) -> Color {
     let Some(wanted) = rgb(color) else { return color };
@@ -73,7 +72,7 @@ fn indexed(number: u8) -> (u8, u8, u8) {
     (step(cube / 36), step(cube / 6 % 6), step(cube % 6))
 }
 
-/// The 16 colours as most terminals show them.
+/// The 16 colors as most terminals show them.
 const SIXTEEN: [(Color, (u8, u8, u8)); 16] = [
     (Color::Black, (0, 0, 0)),
     (Color::Red, (205, 49, 49)),
@@ -93,7 +92,7 @@ const SIXTEEN: [(Color, (u8, u8, u8)); 16] = [
     (Color::White, (255, 255, 255)),
 ];
 
-/// The colour of the 16 that looks nearest; a theme had better say it itself.
+/// Returns the nearest of the 16 ANSI colors. This is a fallback for themes that specify none.
 #[must_use]
 pub fn nearest_sixteen(color: Color) -> Color {
     let Some(wanted) = rgb(color) else { return color };
@@ -101,13 +100,13 @@ pub fn nearest_sixteen(color: Color) -> Color {
     SIXTEEN.iter().min_by(|one, other| far(one).total_cmp(&far(other))).map_or(color, |entry| entry.0)
 }
 
-/// The number of one of the 16 colours, as terminals count them; `None` for others.
+/// Returns the index of one of the 16 ANSI colors, or `None` for any other color.
 #[must_use]
 pub fn ansi_number(color: Color) -> Option<u8> {
     SIXTEEN.iter().position(|(one, _)| *one == color).and_then(|place| u8::try_from(place).ok())
 }
 
-/// The red, green and blue that most terminals show for a colour; `None` for the one that they choose themselves.
+/// Returns the RGB value that most terminals show for `color`, or `None` for the default color.
 #[must_use]
 pub fn usual_rgb(color: Color) -> Option<(u8, u8, u8)> {
     match color {

@@ -1,7 +1,7 @@
-//! Theme files: TOML with `[meta]`, `[palette]`, `[slots]`, `[term_cycle]` and `[glyphs]`.
+//! Parses theme files, which are TOML with `[meta]`, `[palette]`, `[slots]`, `[term_cycle]` and
+//! `[glyphs]`.
 //!
-//! Kept true: what is wrong is said with file, line and column, and with what was perhaps meant.
-//! Not here: what slots mean (`mod.rs`).
+//! Errors give the file, line and column, and suggest a correction where possible.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,16 +13,15 @@ use toml::de::{DeTable, DeValue};
 
 use super::{MODIFIERS, Slot};
 
-/// What is wrong in a theme file, and where.
+/// An error in a theme file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ThemeFileError {
-    /// Name of the theme file.
     pub file: String,
-    /// Line, from 1.
+    /// The one-based line number.
     pub line: usize,
-    /// Column, from 1.
+    /// The one-based column number.
     pub column: usize,
-    /// What, and what was perhaps meant.
+    /// The error message, including any suggested correction.
     pub what: String,
 }
 
@@ -32,53 +31,50 @@ impl fmt::Display for ThemeFileError {
     }
 }
 
-/// A colour with what stands for it where there are fewer.
+/// A color with its fallbacks for 256-color and 16-color terminals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Paint {
-    /// As written; `Reset` is the terminal's own.
+    /// The color as written. `Reset` means the terminal's default.
     pub color: Color,
     pub c256: Option<u8>,
     pub ansi: Option<Color>,
 }
 
-/// What a theme says of a slot.
+/// The style that a theme file gives a slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotStyle {
-    /// Colour of the characters.
     pub fg: Option<Paint>,
-    /// Colour of the background.
     pub bg: Option<Paint>,
-    /// Bold and the like.
+    /// Text attributes, such as bold.
     pub modifiers: Modifier,
-    /// The same without colours.
+    /// The text attributes to use on monochrome terminals.
     pub mono: Option<Modifier>,
-    /// Whether it says how it looks with 16 colours.
+    /// Whether the slot specifies a 16-color fallback.
     pub has_ansi: bool,
 }
 
-/// A theme as written.
+/// A parsed theme file, before inheritance is resolved.
 #[derive(Clone, Debug, Default)]
 pub struct ThemeFile {
-    /// Where it is from.
+    /// The path of the file.
     pub source: String,
-    /// Name of the theme.
     pub name: String,
-    /// The theme that it builds on.
+    /// The name of the parent theme.
     pub inherits: Option<String>,
-    /// Light or dark, if it says so.
+    /// Whether the theme is light or dark, if specified.
     pub variant: Option<String>,
-    /// Its colours by name, with those of the themes that build on it in place of its own.
+    /// The named colors, including overrides from child themes.
     pub palette: BTreeMap<String, Color>,
-    /// The names under its own `[palette]`.
+    /// The color names declared in this file's `[palette]`.
     pub declared: Vec<String>,
-    /// Those that it does not refer to itself.
+    /// The declared color names that this file never uses.
     pub unreferenced: Vec<String>,
-    /// Styles by the name of what they are for.
+    /// The styles, by slot name.
     pub slots: BTreeMap<String, SlotStyle>,
     pub terms: Vec<Paint>,
-    /// Whether it asks for ASCII glyphs.
+    /// Whether the theme requests ASCII glyphs.
     pub ascii: Option<bool>,
-    /// What was not understood and does not matter, with its place.
+    /// Warnings about ignored settings, such as unknown slots, with their locations.
     pub warnings: Vec<String>,
 }
 
@@ -101,7 +97,7 @@ const ANSI: [(&str, Color); 16] = [
     ("bright-white", Color::White),
 ];
 
-/// `, did you mean …` if one of the names is near.
+/// Returns a `, did you mean …` suffix if one of `names` is similar to `word`.
 pub fn did_you_mean<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> String {
     let near = names.map(|name| (distance(word, name), name)).min();
     match near {
@@ -110,7 +106,7 @@ pub fn did_you_mean<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Str
     }
 }
 
-/// Letters to be changed, added or taken away to get from one word to the other.
+/// Returns the Levenshtein distance between two words.
 fn distance(one: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();
@@ -130,7 +126,7 @@ struct Reader<'a> {
     file: &'a str,
     text: &'a str,
     palette: BTreeMap<String, Color>,
-    /// Colours that a theme which builds on this one has named anew.
+    /// The palette colors that a child theme overrides.
     renewed: &'a BTreeMap<String, Color>,
 }
 
@@ -240,7 +236,8 @@ impl Reader<'_> {
             }
         }
         style.has_ansi = ansi.is_some();
-        // What was nearest to the former colour may be far from the new one.
+        // Drop the 256-color fallback of an overridden color, because it was chosen for the old
+        // value.
         c256.take_if(|_| is_renewed);
         style.fg = fg.or(ansi).map(|color| Paint { color, c256, ansi });
         style.bg = bg.or(ansi_bg).map(|color| Paint { color, c256: None, ansi: ansi_bg });
@@ -268,7 +265,7 @@ impl ThemeFile {
         Self::parse_under(source, text, &BTreeMap::new())
     }
 
-    /// Reads a theme on which another one builds: that one's colours take the place of colours with the same names.
+    /// Parses a parent theme, replacing its palette colors with those in `renewed`.
     pub fn parse_under(source: &str, text: &str, renewed: &BTreeMap<String, Color>) -> Result<Self, ThemeFileError> {
         let mut reader = Reader { file: source, text, palette: BTreeMap::new(), renewed };
         let table = DeTable::parse(text)
@@ -350,7 +347,7 @@ impl ThemeFile {
         Ok(())
     }
 
-    /// What this theme says of a slot: by its name, or by the longest prefix of it.
+    /// Returns the style for a slot name, or for the name's longest dotted prefix that has one.
     #[must_use]
     pub fn slot(&self, name: &str) -> Option<&SlotStyle> {
         let mut name = name;
@@ -367,7 +364,7 @@ fn is_prefix(short: &str, name: &str) -> bool {
     name.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// The current name of a slot or a group of slots. The names that release 3286fd2 used keep working.
+/// Maps the slot names of release 0.1.0 to their current names.
 fn current_name(name: &str) -> String {
     match name {
         "life" => String::from("node"),
@@ -378,7 +375,8 @@ fn current_name(name: &str) -> String {
     }
 }
 
-/// Warnings about colors of the first theme that neither it nor a theme it inherits from knows.
+/// Returns warnings for palette colors of the first theme that neither that theme nor its parents
+/// use.
 pub(super) fn unused_colors(chain: &[ThemeFile]) -> Vec<String> {
     let [theme, parents @ ..] = chain else { return Vec::new() };
     let known = || parents.iter().flat_map(|parent| &parent.declared).map(String::as_str);

@@ -1,22 +1,21 @@
-//! What makes a theme hard to use: text that can hardly be read, and colours that cannot be told apart.
-//!
-//! Not here: mistakes in the file (`file.rs`).
+//! Checks a theme for low contrast and for colors that look alike.
 
 use super::color::{contrast, difference, rgb};
 use super::{Slot, Theme};
 
-/// Contrast that text needs, and signs and lines, as WCAG 2 has it.
+/// The minimum WCAG 2 contrast ratios for text and for graphics.
 const LEAST: (f64, f64) = (4.5, 3.0);
-/// Colours that are nearer to each other look alike: a distance in `OKLab`.
+/// The `OKLab` distance below which two colors look alike.
 const ALIKE: f64 = 0.055;
 
-/// Lines and signs, which need less contrast than text.
+/// The slots for lines and symbols, which need less contrast than text.
 const SIGNS: [Slot; 5] = [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
-/// The colours that mean something. None may look like another, like plain information, or like a term.
+/// The slots whose colors carry meaning. They must differ from each other, from the info color and
+/// from the term colors.
 pub const MEANINGS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
 
-/// What is hard to read or to tell apart, one sentence each. Only colours that the theme itself defines can be judged, not those
-/// of the terminal.
+/// Returns one message per readability problem. Only RGB colors are checked, because palette colors
+/// depend on the terminal.
 #[must_use]
 pub fn lint(theme: &Theme) -> Vec<String> {
     let ground = |slot: Slot| Some((slot.name(), theme.style(slot).bg.and_then(rgb)?));
@@ -36,7 +35,7 @@ pub fn lint(theme: &Theme) -> Vec<String> {
         let Some(fg) = style.fg.and_then(rgb) else { continue };
         match style.bg.and_then(rgb) {
             Some(bg) => judge(slot.name(), fg, LEAST.0, &[("its own background", bg)]),
-            // Lines lie on the page and on overlays only.
+            // Lines and symbols never appear on the header bar, so skip that background.
             None if SIGNS.contains(&slot) => judge(slot.name(), fg, LEAST.1, &grounds[..grounds.len().min(3)]),
             None => judge(slot.name(), fg, LEAST.0, &grounds),
         }

@@ -1,11 +1,9 @@
-//! Colours by meaning: a theme gives each slot a style, at the depth of the terminal.
+//! Themes, which map semantic slots to styles for the terminal's color depth.
 //!
-//! A slot that a theme does not name takes the style of its longest dotted prefix, then the parent theme's, then
-//! `ui.fg`. At 16 colours and without colours a theme says itself how a slot looks, because nearest colours collide.
-//!
-//! Kept true: resolving a slot while drawing is an array access; without colours no style has any.
-//! Not here: how theme files are read (`file.rs`), how far colours are apart (`color.rs`), which themes are hard
-//! to use (`lint.rs`).
+//! An undefined slot falls back to its longest dotted prefix, then to the parent theme, then to
+//! `ui.fg`. Themes specify their 16-color and monochrome styles explicitly, because nearest-color
+//! matching would merge distinct colors. All slots are resolved on load, so a lookup is an array
+//! access.
 
 pub mod color;
 pub mod file;
@@ -20,21 +18,21 @@ use ratatui::style::{Color, Modifier, Style};
 use crate::util::{input, settings};
 use file::{Paint, SlotStyle, ThemeFile};
 
-/// How many colours the terminal has.
+/// How many colors the terminal has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// 24 bits: 16 million colours.
+    /// 24 bits: 16 million colors.
     True,
-    /// The fixed palette of 256 colours.
+    /// The fixed palette of 256 colors.
     Indexed,
-    /// The terminal's own 16 colours.
+    /// The terminal's own 16 colors.
     Sixteen,
-    /// None: bold, dim, underlined and signs carry everything.
+    /// No colors, only text attributes such as bold and dim.
     Mono,
 }
 
 impl Depth {
-    /// What the environment says of the terminal; `look` finds a variable.
+    /// Detects the color depth from the environment. `look` reads a variable.
     #[must_use]
     pub fn detect(look: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| look(name).is_some_and(|value| !value.is_empty());
@@ -43,7 +41,7 @@ impl Depth {
         }
         let term = look("TERM").unwrap_or_default();
         let color = look("COLORTERM").unwrap_or_default();
-        // Apple's terminal before Tahoe says nothing of truecolor and garbles it.
+        // Use truecolor only if advertised, because Apple's Terminal before macOS Tahoe garbles it.
         if color == "truecolor" || color == "24bit" || term.ends_with("-direct") {
             Self::True
         } else if term.contains("256color") {
@@ -58,15 +56,15 @@ impl Depth {
 
 macro_rules! slots {
     ($($variant:ident $name:literal,)+) => {
-        /// What a style means.
+        /// A semantic role to which a theme assigns a style.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Slot { $($variant),+ }
 
         impl Slot {
-            /// All, in the order of the documents.
+            /// All slots, in documentation order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// Its name in theme files.
+            /// Returns the slot's name in theme files.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name),+ }
@@ -136,7 +134,7 @@ slots! {
 }
 
 impl Slot {
-    /// The slot of a group of the partition editor.
+    /// Returns the slot of a group of the partition editor.
     #[must_use]
     pub const fn group(group: usize) -> Self {
         match group {
@@ -150,16 +148,15 @@ impl Slot {
     }
 }
 
-/// A theme at one depth, ready to draw with.
+/// A theme resolved for one color depth.
 #[derive(Clone, Debug)]
 pub struct Theme {
-    /// Name of the theme.
     pub name: String,
-    /// Whether it asks for ASCII glyphs.
+    /// Whether the theme requests ASCII glyphs.
     pub ascii: Option<bool>,
-    /// The files that it was read from; none of those that the binary carries.
+    /// The files from which the theme was loaded, excluding built-in themes.
     pub files: Vec<PathBuf>,
-    /// What was ignored in them, such as unknown slots, each with its file and line.
+    /// Warnings about ignored settings, such as unknown slots, with their locations.
     pub warnings: Vec<String>,
     styles: Vec<Style>,
     terms: Vec<Style>,
@@ -171,7 +168,7 @@ macro_rules! built_in {
     };
 }
 
-/// The themes that the binary carries, by name: the general ones first.
+/// The names and sources of the built-in themes, general-purpose themes first.
 pub const BUILT_IN: &[(&str, &str)] = built_in![
     "default",
     "dark",
@@ -213,28 +210,23 @@ pub enum ThemeError {
     /// No file and no built-in theme has this name.
     #[error("unknown theme `{name}`{hint}; run `raft-tui theme list` to see all themes")]
     NotFound {
-        /// What was asked for.
         name: String,
-        /// What was perhaps meant.
+        /// A suggestion of a similar name, or an empty string.
         hint: String,
     },
     /// A file could not be read.
     #[error("cannot read the theme {path}: {source}")]
-    Read {
-        /// Path of the theme file.
-        path: String,
-        /// The error of the system.
-        source: std::io::Error,
-    },
-    /// Something in the file is wrong.
+    Read { path: String, source: std::io::Error },
+    /// The theme file is invalid.
     #[error("{0}")]
     ThemeFileError(#[from] file::ThemeFileError),
-    /// Themes inherit from each other in a circle, or too deep.
+    /// The inheritance chain is cyclic or too deep.
     #[error("theme `{0}` has an inheritance cycle, or inherits through more than 8 themes")]
     Circle(String),
 }
 
-/// Where people keep themes: their configuration's `raft-tui/themes`, then `themes` here; `look` finds a variable.
+/// Returns the default theme directories: `themes` in the config directory, then in the working
+/// directory. `look` reads an environment variable.
 #[must_use]
 pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
     settings::config_dir(look)
@@ -247,7 +239,7 @@ pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
 const DEEPEST: usize = 8;
 
 impl Theme {
-    /// A theme by the name of a built-in one or of a file `NAME.toml` in a folder, or by the path of a file.
+    /// Loads a theme by path, by the name of a `NAME.toml` file in `folders`, or by built-in name.
     pub fn load(name: &str, folders: &[&Path], depth: Depth) -> Result<Self, ThemeError> {
         let mut chain: Vec<ThemeFile> = Vec::new();
         let mut next = Some(name.to_owned());
@@ -271,13 +263,13 @@ impl Theme {
         Ok(theme)
     }
 
-    /// A built-in theme; the default one for a name that is none.
+    /// Returns the named built-in theme, or the default theme if the name is unknown.
     #[must_use]
     pub fn built_in(name: &str, depth: Depth) -> Self {
         Self::load(name, &[], depth).or_else(|_| Self::load("default", &[], depth)).unwrap_or_else(|_| Self::plain())
     }
 
-    /// No colours at all: before a theme is read, and if not even the default one can be.
+    /// Returns a theme without colors, used before loading and if the default theme fails to load.
     pub(super) fn plain() -> Self {
         let styles = vec![Style::reset(); Slot::ALL.len()];
         Self {
@@ -318,19 +310,19 @@ impl Theme {
         }
     }
 
-    /// The style of a slot, over whatever is beneath.
+    /// Returns a slot's style, which is meant to be applied on top of a cell's existing style.
     #[must_use]
     pub fn style(&self, slot: Slot) -> Style {
         self.styles.get(slot as usize).copied().unwrap_or_default()
     }
 
-    /// The colour of a term, cycled.
+    /// Returns the style of a Raft term. The colors repeat in a cycle.
     #[must_use]
     pub fn term(&self, term: u64) -> Style {
         self.terms.get(usize::try_from(term).unwrap_or(0) % self.terms.len().max(1)).copied().unwrap_or_default()
     }
 
-    /// The colours of terms.
+    /// Returns the cycle of styles for Raft terms.
     #[must_use]
     pub fn terms(&self) -> &[Style] {
         &self.terms
@@ -378,13 +370,13 @@ fn read(name: &str, folders: &[&Path], renewed: &BTreeMap<String, Color>) -> Res
     Ok(ThemeFile::parse_under(&source, &text, renewed)?)
 }
 
-/// Whether a theme is named by its path.
+/// Returns whether a theme is named by its path.
 fn is_path(name: &str) -> bool {
     name == "-" || name.contains('/') || Path::new(name).extension().is_some_and(|end| end.eq_ignore_ascii_case("toml"))
 }
 
-/// A theme as the settings file `file` names it: a relative path starts at that file. Also returns
-/// the warning about a path that was found in the working directory.
+/// Resolves a theme name found in the settings file `file`. A relative path is relative to that
+/// file. Also returns a warning if the path exists only in the working directory.
 #[must_use]
 pub fn named_in(file: &Path, name: &str) -> (String, Option<String>) {
     if !is_path(name) {
@@ -394,7 +386,7 @@ pub fn named_in(file: &Path, name: &str) -> (String, Option<String>) {
     (resolved.path.display().to_string(), resolved.warning)
 }
 
-/// Where a theme is from, and its text.
+/// Returns the path and the contents of a theme.
 pub fn find(name: &str, folders: &[&Path]) -> Result<(String, String), ThemeError> {
     let candidates: Vec<PathBuf> = if is_path(name) {
         vec![name.into()]
@@ -414,7 +406,7 @@ pub fn find(name: &str, folders: &[&Path]) -> Result<(String, String), ThemeErro
     Ok((format!("themes/{name}.toml"), (*text).to_owned()))
 }
 
-/// The names of the themes in a folder, sorted; none if it cannot be read.
+/// Returns the sorted theme names in a directory, or an empty list if the directory is unreadable.
 #[must_use]
 pub fn names_in(folder: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();

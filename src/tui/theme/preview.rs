@@ -1,6 +1,4 @@
-//! A sample sheet of a theme: the name of each slot in its own style, one group after the other.
-//!
-//! Not here: how it gets to a terminal (`tui/capture.rs`).
+//! Renders a sample sheet of a theme, with each slot's name in that slot's style.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -8,11 +6,11 @@ use ratatui::style::Style;
 
 use super::{Slot, Theme};
 
-/// Names side by side, and the columns of each.
+/// The number of names per row, and the width of each.
 const PER_ROW: u16 = 4;
 const COLUMNS: u16 = 19;
 
-/// The sheet, 78 columns wide.
+/// Renders the sample sheet, which is 78 columns wide.
 #[must_use]
 pub fn preview(theme: &Theme) -> Buffer {
     let slots = Slot::ALL.iter().map(|slot| (slot.name().to_owned(), theme.style(*slot)));

@@ -1,4 +1,4 @@
-//! The main screen: moving about, and acting on the selected node.
+//! Handles the keys of the main screen: navigation, and actions on the selected node.
 
 use super::{ask, dialog, drills, log, members, partition, prompt, replay, stage, toast, toasted, tour};
 use crate::model::{Links, Operation, Pace, RunState, SimulationOperation, Target};
@@ -16,7 +16,6 @@ use crate::tui::state::{Help, InputMode, PromptKind, State};
 use crate::tui::timeline::Timeline;
 use crate::tui::{command, entries, layout, order};
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effect> {
     match action {
         BrowseAction::Up => vertical(state, -1),
@@ -97,7 +96,7 @@ fn show(state: &mut State, of: Detail) {
     state.mode = InputMode::Detail { of, scroll: 0 };
 }
 
-/// Back, as far as there is a way back; then the end.
+/// Leaves the zoom or the history if either is active, and quits otherwise.
 fn quit(state: &mut State) -> Vec<Effect> {
     if std::mem::take(&mut state.zoomed) {
         return Vec::new();
@@ -128,7 +127,7 @@ fn next_order(state: &mut State) {
     toast(state, Tone::Info, format!("nodes {name}"));
 }
 
-/// Shows or hides the picture of the cluster.
+/// Shows or hides the diagram of the cluster.
 fn picture(state: &mut State) {
     if crate::tui::state::shown(state).is_some() {
         return toast(state, Tone::Info, String::from("the node table is on the full dashboard: press Esc"));
@@ -138,7 +137,7 @@ fn picture(state: &mut State) {
     state.focus = Pane::Nodes;
 }
 
-/// Copies the last operation as it would be written in a shell.
+/// Copies the last operation as a shell command.
 fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = &state.last_line else {
         return toasted(state, "nothing to copy: you have not changed anything yet");
@@ -147,14 +146,14 @@ fn copy_command(state: &mut State) -> Vec<Effect> {
     vec![Effect::Copy(Copied::Line(line))]
 }
 
-/// Opens the detail of what is selected.
+/// Opens the detail page of the selection.
 fn open(state: &mut State) {
     if let Some(of) = selected(state) {
         show(state, of);
     }
 }
 
-/// The page of what is selected.
+/// Returns the detail page for the selection in the focused pane.
 fn selected(state: &State) -> Option<Detail> {
     match (state.focus, state.events.at) {
         (Pane::Events, Some(at)) => Some(Detail::Event(at.selected)),
@@ -164,7 +163,7 @@ fn selected(state: &State) -> Option<Detail> {
     }
 }
 
-/// Takes back the newest fault of this console that is still in force.
+/// Undoes the newest active fault that this console injected.
 fn undo(state: &mut State) -> Vec<Effect> {
     let view = state.view.clone();
     let Some(step) = state.undo.pop(&view) else {
@@ -179,12 +178,12 @@ fn transfer(state: &mut State) -> Vec<Effect> {
     ask(state, Operation::Transfer((!leads).then_some(state.selected)))
 }
 
-/// Freezes a node, or lets it go on when the cluster reports that it is paused.
+/// Pauses the selected node, or resumes it if it is paused.
 fn pause(state: &mut State) -> Vec<Effect> {
     let node = state.selected;
     match state.selected_node().map(|node| &node.run_state) {
         Some(RunState::Paused) => ask(state, Operation::Unpause(Target::Node(node))),
-        // One key for both may not guess.
+        // An unreachable node may or may not be paused, so the user must choose the operation.
         Some(RunState::Unreachable { .. }) => {
             let text = format!("{node} is not responding: type :pause {node} or :unpause {node}");
             toast(state, Tone::Warn, text);
@@ -217,7 +216,7 @@ fn back(state: &mut State) {
     }
 }
 
-/// Cuts a node off, or lets it rejoin when the cluster reports that it is cut off.
+/// Isolates the selected node, or reconnects it if it is isolated.
 fn isolate(state: &mut State) -> Vec<Effect> {
     let node = state.selected;
     let cut = |from, to| state.view.is_cut(from, to);
@@ -227,7 +226,8 @@ fn isolate(state: &mut State) -> Vec<Effect> {
     ask(state, operation)
 }
 
-/// A step from the pace that was asked for last, so that two quick presses are two steps.
+/// Changes the pace by one step from the last requested pace, so that two quick presses make two
+/// steps.
 fn pace(state: &mut State, faster: bool) -> Vec<Effect> {
     let asked = state.asked.iter().rev().find_map(|asked| pace_of(&asked.operation));
     if let Some(pace) = command::next_pace(asked.unwrap_or(state.view.pace), faster) {
@@ -267,7 +267,7 @@ fn vertical(state: &mut State, by: i64) {
             let nodes = order::nodes(state);
             let last = nodes.len().saturating_sub(1);
             let here = nodes.iter().position(|node| node.id == state.selected);
-            // One that is not shown is left for the first that is.
+            // If the filter hides the selected node, select the first visible one.
             let place = here.map_or(0, |here| here.saturating_add_signed(by as isize).min(last));
             let id = nodes.get(place).map(|node| node.id);
             state.selected = id.unwrap_or(state.selected);
@@ -276,7 +276,7 @@ fn vertical(state: &mut State, by: i64) {
     }
 }
 
-/// In the log to the next entry; from elsewhere the log is scrolled.
+/// Moves the log cursor if the log pane has the focus, and scrolls the log otherwise.
 fn sideways(state: &mut State, by: i64) {
     if state.focus == Pane::Log { log::step(state, by) } else { log::scroll(state, by) }
 }
@@ -303,13 +303,13 @@ fn edge(state: &mut State, first: bool) {
     }
 }
 
-/// Moves the selection among the events that are shown: down is older.
+/// Moves the selection by `by` events. Positive values move to older events.
 fn scroll_events(state: &mut State, by: i64) {
     let rows = usize::from(layout::areas(state.width, state.height, state).event_rows().max(1));
     let lines = state.events.lines.iter().rev().filter(|line| order::shows_event(state, line));
     let shown: Vec<u64> = lines.map(|line| line.serial).collect();
     let Some(last) = shown.len().checked_sub(1) else { return };
-    // Newest first; a line that is not shown any more gives way to the next older one.
+    // The list is sorted newest first. A line that is now hidden maps to the next older line.
     let place = |serial: u64| shown.iter().position(|one| *one <= serial).unwrap_or(last);
     let (top, now) = state.events.at.map_or((0, 0), |at| (place(at.top), place(at.selected)));
     let moved = if state.events.at.is_none() && by == 1 { 0 } else { by };

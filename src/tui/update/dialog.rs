@@ -18,7 +18,7 @@ use crate::tui::state::{InputMode, State};
 /// The longest reason or name that can be typed.
 const LONGEST: usize = 200;
 
-/// `A`: arms, or offers to disarm.
+/// Opens the dialog for arming, or for disarming if the session is already armed.
 pub(super) fn arm(state: &mut State) {
     match state.view.session.mode {
         SessionMode::Own => {
@@ -37,12 +37,14 @@ fn pick(state: &mut State, question: Question) {
     state.toast = None;
 }
 
-/// Whether dangerous operations are asked about: in a cluster of one's own, or where the cluster will refuse, they are not.
+/// Returns whether `operation` may need confirmation. That applies only to attached clusters that
+/// would accept the operation.
 fn asks(view: &ClusterView, operation: &Operation) -> bool {
     view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::of(operation).armed_for())
 }
 
-/// Shows what a fault would do, if it takes neither leader nor quorum; false: it is none of these, so go on.
+/// Opens a preview if the fault keeps both the leader and the quorum. Returns whether a dialog
+/// opened.
 pub(super) fn preview(state: &mut State, operation: &Operation) -> bool {
     if !asks(&state.view, operation) {
         return false;
@@ -56,7 +58,7 @@ pub(super) fn preview(state: &mut State, operation: &Operation) -> bool {
     true
 }
 
-/// What is expected follows the cluster while somebody thinks about it.
+/// Updates the open dialog's forecast from the latest cluster view.
 pub(super) fn expect_again(state: &mut State) {
     let InputMode::Dialog(dialog) = &mut state.mode else { return };
     let (operation, expected) = match dialog {
@@ -69,7 +71,8 @@ pub(super) fn expect_again(state: &mut State) {
     *expected = now;
 }
 
-/// Asks for the name of what would be lost; false: nothing would be, so go on.
+/// Asks for confirmation if the operation would lose the leader or the quorum. Returns whether a
+/// dialog opened.
 pub(super) fn confirm(state: &mut State, operation: &Operation) -> bool {
     if !asks(&state.view, operation) {
         return false;
@@ -89,7 +92,7 @@ pub(super) fn ask(state: &mut State, operation: Operation, impact: Impact) {
     state.toast = None;
 }
 
-/// Ends the console; asks first if that would leave faults behind that are its own.
+/// Quits, or first asks what to do with this console's active faults on an attached cluster.
 pub(super) fn quit(state: &mut State) -> Vec<Effect> {
     if state.gone || state.view.session.hosting != Hosting::Attached || own_faults(&state.view) == 0 {
         return vec![Effect::Quit];
@@ -98,19 +101,19 @@ pub(super) fn quit(state: &mut State) -> Vec<Effect> {
     Vec::new()
 }
 
-/// How many faults in force this console put there.
+/// Counts the active faults that this console injected.
 #[must_use]
 pub fn own_faults(view: &ClusterView) -> usize {
     view.faults.iter().filter(|fault| fault.own).count()
 }
 
-/// Whether a key came so soon that it was meant for what was there before.
+/// Returns whether a dialog opened so recently that keys should be ignored.
 pub(super) fn swallows(state: &State) -> bool {
     let opened = match &state.mode {
         InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_ms,
         InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_ms,
         InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_ms,
-        // It takes a reason and Enter anyway.
+        // A stray key cannot submit the arm dialog, which needs a reason and Enter.
         InputMode::Dialog(Dialog::Arm(_))
         | InputMode::Browse
         | InputMode::Prompt(_)
@@ -125,7 +128,6 @@ pub(super) fn swallows(state: &State) -> bool {
     state.now_ms < opened + SWALLOW_MS
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
     let InputMode::Dialog(dialog) = &mut state.mode else { return Vec::new() };
     match (dialog, action) {
@@ -169,7 +171,7 @@ fn move_in(arm: &mut Arm, action: Act) {
     arm.error = None;
 }
 
-/// Operate or drill, the other of the two, if it can be had.
+/// Toggles between operate and drill access, if the other level is available.
 fn turn(arm: &mut Arm, view: &ClusterView) {
     let other = if arm.access == Access::Chaos { Access::Operator } else { Access::Chaos };
     if view.session.unarmable(other).is_none() {
@@ -192,7 +194,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     let InputMode::Dialog(Dialog::Arm(arm)) = &mut state.mode else { return Vec::new() };
     let reason = arm.reason.value().trim().to_owned();
     if reason.is_empty() {
-        // From the first question Enter goes on to the next.
+        // Enter in the first field moves on to the reason without showing an error.
         let asked = arm.field != Field::What;
         arm.field = Field::Reason;
         arm.error = asked.then(|| String::from("enter a reason: every node keeps it in its audit log"));
@@ -208,7 +210,8 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
         Ok(duration_us) => {
             let access = arm.access;
             if state.view.session.unarmable(access).is_some() {
-                // Why not is said above; it has just become so.
+                // The access level became unavailable while the dialog was open. The dialog shows
+                // the reason.
                 arm.field = Field::What;
                 arm.error = Some(String::from("no longer available: choose again, or press Esc"));
                 return Vec::new();
@@ -253,7 +256,7 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
     decide(state, operation, &decided, drill)
 }
 
-/// Does what was decided on, if it still is what it was then.
+/// Runs the confirmed operation, unless its impact has changed since the dialog opened.
 fn decide(state: &mut State, operation: Operation, decided: &Impact, drill: Option<DrillWish>) -> Vec<Effect> {
     state.mode = InputMode::Browse;
     if !state.view.session.mode.allows(policy::of(&operation).armed_for()) {
@@ -279,7 +282,7 @@ fn decide(state: &mut State, operation: Operation, decided: &Impact, drill: Opti
     }
 }
 
-/// The line being typed, if one is.
+/// Returns the dialog's focused text field, if any.
 fn line(dialog: &mut Dialog) -> Option<&mut Input> {
     match dialog {
         Dialog::Arm(arm) => match arm.field {
@@ -292,7 +295,7 @@ fn line(dialog: &mut Dialog) -> Option<&mut Input> {
     }
 }
 
-/// A key that edits what is typed.
+/// Applies an editing key to the dialog's focused field.
 pub(super) fn edit(state: &mut State, key: Key) {
     let InputMode::Dialog(dialog) = &mut state.mode else { return };
     match dialog {
@@ -300,7 +303,7 @@ pub(super) fn edit(state: &mut State, key: Key) {
             arm.error = None;
             match (arm.field, key.code) {
                 (Field::What, Code::Left | Code::Right) => turn(arm, &state.view),
-                // Whatever is typed there is the reason, begun too early.
+                // Text typed in the access field is meant for the reason field.
                 (Field::What, Code::Char(_)) => arm.field = Field::Reason,
                 _ => {}
             }
@@ -315,7 +318,7 @@ pub(super) fn edit(state: &mut State, key: Key) {
     }
 }
 
-/// Pasted text goes into a reason, as one line; nowhere else.
+/// Pastes text into the reason field as one line. Other fields reject pasted text.
 pub(super) fn paste(state: &mut State, text: &str) {
     let InputMode::Dialog(dialog) = &mut state.mode else { return };
     if let Dialog::Arm(arm) = dialog

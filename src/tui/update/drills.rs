@@ -11,12 +11,11 @@ use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::state::{InputMode, State};
 
-/// `D`: the list, or the drill that runs.
+/// Opens the drills panel, which shows the running drill or else the list.
 pub(super) fn open(state: &mut State) {
     state.mode = InputMode::Drills(Drills::listed());
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: DrillsAction) -> Vec<Effect> {
     let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
     let (last, is_list) = (drills.all.len().saturating_sub(1), state.drill.is_none() && !drills.is_open);
@@ -34,7 +33,8 @@ pub(super) fn act(state: &mut State, action: DrillsAction) -> Vec<Effect> {
     Vec::new()
 }
 
-/// Enter: look at one, run it, answer it, and go back to the list when it is over.
+/// Handles Enter, which opens a drill's plan, starts the drill, confirms a step or closes the
+/// report.
 fn go(state: &mut State) -> Vec<Effect> {
     let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
     drills.scroll = 0;
@@ -53,7 +53,8 @@ fn go(state: &mut State) -> Vec<Effect> {
     }
 }
 
-/// Runs the drill that is shown; asks for a name first in production, or if it would take an attached cluster's leader or majority.
+/// Starts the selected drill. Asks for confirmation in production, or if an attached cluster would
+/// lose its leader or majority.
 fn begin(state: &mut State) -> Vec<Effect> {
     let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
     let Some((name, drill)) = drills.picked() else { return Vec::new() };
@@ -89,7 +90,6 @@ fn begin(state: &mut State) -> Vec<Effect> {
     Vec::new()
 }
 
-/// Starts it.
 pub(super) fn start(state: &mut State, wish: DrillWish) -> Vec<Effect> {
     let mut drills = Drills::listed();
     drills.selected = drills.all.iter().position(|(name, _)| *name == wish.name).unwrap_or(0);
@@ -100,7 +100,8 @@ pub(super) fn start(state: &mut State, wish: DrillWish) -> Vec<Effect> {
     vec![Effect::StartDrill(wish)]
 }
 
-/// `!`, and F9 also while typing: ends the drill and the load, and heals all faults, as far as this session may.
+/// Performs the emergency stop: ends the drill and the load, and heals all faults, as far as the
+/// session allows.
 pub fn stop_all(state: &mut State) -> Vec<Effect> {
     if state.replay.is_some() {
         return vec![Effect::StopAll];
@@ -123,7 +124,7 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
     effects
 }
 
-/// The drill tells how far it has come.
+/// Stores the running drill's progress or result.
 pub(super) fn hear(state: &mut State, news: DrillNews) {
     let Some(run) = &mut state.drill else { return };
     state.dirty = true;

@@ -8,7 +8,7 @@ use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::state::{Help, InputMode, State};
 
-/// The groups that match the filter of the open list.
+/// Returns the groups that match the filter of the open list.
 pub fn shown(state: &State) -> Vec<&GroupHealth> {
     let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, &state.groups) else { return Vec::new() };
     let wanted = list.filter.value().to_lowercase();
@@ -28,7 +28,7 @@ pub(super) fn open(state: &mut State) {
     }
 }
 
-/// Takes a new survey. The selection stays on its group, or at the top.
+/// Replaces the list of groups. The selection follows its group, unless the top row is selected.
 pub fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
     (state.groups, state.dirty) = (Some(groups), true);

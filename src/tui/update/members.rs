@@ -18,7 +18,6 @@ pub(super) fn open(state: &mut State) {
     state.mode = InputMode::Members(MembersDraft { cursor, ..MembersDraft::default() });
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
     let InputMode::Members(draft) = &mut state.mode else { return Vec::new() };
     let rows = draft.rows(&state.view);
@@ -59,7 +58,7 @@ pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
     Vec::new()
 }
 
-/// Opens the command line with what does the same as the draft.
+/// Opens the command prompt with the command that is equivalent to the draft.
 fn write(state: &mut State, operation: Option<&MemberOperation>) {
     let line = match operation {
         Some(operation) => command::line(state.grammar, &Operation::Members(operation.clone())) + " ",

@@ -13,7 +13,8 @@ use crate::tui::menu::{Menu, MenuChoice, MenuItem};
 use crate::tui::state::{PromptKind, State};
 use crate::tui::{action, layout};
 
-/// The key of an item chooses it; a key without a meaning closes the menu.
+/// Handles a key in an open menu. An item's key chooses the item, and an unbound key closes the
+/// menu.
 pub(super) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect> {
     if edits_filter(state, &mut menu.filter, key) {
         state.menu = Some(Menu { selected: 0, ..menu });
@@ -31,7 +32,7 @@ pub(super) fn on_key(state: &mut State, mut menu: Menu, key: Key) -> Vec<Effect>
     }
 }
 
-/// Whether the key begins or changes the filter.
+/// Applies `key` to the menu's filter. Returns whether the key was consumed.
 fn edits_filter(state: &State, filter: &mut Option<String>, key: Key) -> bool {
     match (filter.as_mut(), key.code) {
         (None, _) if state.keymap.means(key, BrowseAction::Filter) => *filter = Some(String::new()),
@@ -95,7 +96,7 @@ const NODE_ACTIONS: [(char, BrowseAction); 6] = [
     ('T', BrowseAction::Transfer),
 ];
 
-/// Faults that have no key on the main screen: key in the menu, operation, usual value, and what it does.
+/// The faults that only the node menu offers, as key, operation, default argument and description.
 const NODE_FAULTS: [(char, &str, &str, &str); 10] = [
     ('o', "cut", ">", "cut a link in one direction"),
     ('d', "delay", " 80ms", "delay its messages"),
@@ -117,7 +118,7 @@ impl MenuItem {
 }
 
 impl Menu {
-    /// The keys that can follow the first key of a sequence.
+    /// Creates a menu of the keys that can follow `prefix`.
     #[must_use]
     pub fn of_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
@@ -125,7 +126,7 @@ impl Menu {
         Self { title: prefix.to_string(), items, filter: None, selected: 0, at: None }
     }
 
-    /// What can be done to the selected node.
+    /// Creates a menu of the actions for the selected node.
     #[must_use]
     pub fn of_node(state: &State, at: Option<Position>) -> Self {
         let node = state.selected;
@@ -142,7 +143,7 @@ impl Menu {
     }
 }
 
-/// The far end of a link of the selected node: the leader, or else any other node.
+/// Returns a default peer for a link fault on the selected node, preferring the leader.
 fn other_node(state: &State) -> Option<NodeId> {
     state.view.leader().into_iter().chain(&state.view.nodes).map(|node| node.id).find(|id| *id != state.selected)
 }

@@ -1,7 +1,7 @@
-//! What an event changes, by mode. Pure: what the world has to do is returned as effects.
+//! Applies events to the state, and routes keys to the active panel.
 //!
-//! Kept true: nothing in [`State::view`] comes from here; an action only asks, and the cluster's report is drawn.
-//! Not here: who performs effects (`tui/mod.rs`), which key means what (`action.rs`).
+//! This code is pure, and returns side effects to the event loop. Actions never modify the cluster
+//! view: they only send requests.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 mod browse;
@@ -36,14 +36,14 @@ use super::state::{InputMode, PendingOperation, State};
 use super::{command, layout};
 use crate::model::{Can, Operation, Pace, Request, SimulationOperation, Topic, impact};
 
-/// How long a short message stays, in milliseconds.
+/// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
-/// A cluster that reports has sent a view within this time.
+/// The longest expected interval between two views of a running cluster.
 const VIEW_WITHIN_MS: u64 = 1_200;
-/// Keys this soon after a paste are taken for its rest.
+/// Keys that arrive this soon after a paste are ignored as leftovers of the paste.
 const PASTE_TAIL_MS: u64 = 50;
 
-/// Takes note of an event.
+/// Applies an event to the state, and returns the effects to perform.
 pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
     match event {
         UiEvent::Key(key) => {
@@ -93,7 +93,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             state.theme = name;
             Vec::new()
         }
-        // What follows from it is how the screen is drawn, not what is on it.
+        // The event loop handles terminal replies, because they only affect how frames are drawn.
         UiEvent::Terminal(_) => Vec::new(),
         UiEvent::ClusterGone => {
             state.gone = true;
@@ -103,7 +103,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
     }
 }
 
-/// Where keys are looked up.
+/// Returns the key binding context of an input mode.
 #[must_use]
 pub fn context(mode: &InputMode) -> Context {
     match mode {
@@ -125,7 +125,7 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     if !typing && state.pasted_at_ms.is_some_and(|at| state.now_ms < at + PASTE_TAIL_MS) {
         return Vec::new();
     }
-    // Nothing holds the emergency stop back, not even a dialog that has just opened.
+    // The emergency stop always works, even in a dialog that has just opened.
     let has_no_text = matches!(context, Context::Partition | Context::Members | Context::Choice);
     let found = state.keymap.look_up(context, key);
     if found == KeyMatch::Action(Action::Global(GlobalAction::StopAll))
@@ -181,7 +181,7 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     }
 }
 
-/// Carries an action out, whoever chose it: a key, or the help.
+/// Performs an action that was chosen by a key, a menu or the help.
 fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
     let need = action::row(action).map_or(action::Requirement::Nothing, |row| row.need);
     let is_live = !matches!(action, Action::Replay(_)) && need != action::Requirement::Nothing;
@@ -196,7 +196,7 @@ fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
         Action::Global(GlobalAction::Interrupt) => {
             match &state.mode {
                 InputMode::Browse => return dialog::quit(state),
-                // Who insists is let go; faults end without their console.
+                // A second Ctrl-C quits immediately. The faults expire without their console.
                 InputMode::Dialog(Dialog::Pick(pick)) if pick.question == Question::Quit => return vec![Effect::Quit],
                 InputMode::Prompt(_)
                 | InputMode::Partition(_)
@@ -250,8 +250,8 @@ fn on_paste(state: &mut State, text: &str) {
 }
 
 fn on_tick(state: &mut State, now_ms: u64) {
-    // Once a second something that counts seconds may have changed: how long a node is down, how old a wish is.
-    // The cluster's clock brings a frame each second already, for as long as views arrive.
+    // Redraw once per second to update ages and countdowns. This is unnecessary while views arrive,
+    // because the cluster's clock then triggers the redraw.
     let has_clock = (state.view.pace == Pace::REAL || state.view.pace.is_slow())
         && !state.view.stopped
         && now_ms < state.view_at_ms + VIEW_WITHIN_MS;
@@ -275,7 +275,7 @@ pub fn toast(state: &mut State, tone: Tone, text: String) {
     state.dirty = true;
 }
 
-/// Lets a simulated cluster go on from a moment in its past.
+/// Resumes a simulated cluster from an earlier time.
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     match state.capabilities.simulation {
         Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
@@ -283,7 +283,8 @@ pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     }
 }
 
-/// Asks the cluster for an operation that one key stands for; asks the person first, if it is a fault elsewhere.
+/// Requests an operation triggered by a single key. Faults on an attached cluster need confirmation
+/// first.
 fn ask(state: &mut State, operation: Operation) -> Vec<Effect> {
     if dialog::preview(state, &operation) {
         return Vec::new();
@@ -291,8 +292,8 @@ fn ask(state: &mut State, operation: Operation) -> Vec<Effect> {
     ask_written(state, operation)
 }
 
-/// Asks the cluster for an operation that was written out and ended with Enter; asks the person first, if much would be
-/// lost.
+/// Requests an operation that the user submitted with Enter. Only dangerous operations need
+/// confirmation.
 fn ask_written(state: &mut State, operation: Operation) -> Vec<Effect> {
     if matches!(operation, Operation::Quit) {
         return dialog::quit(state);
@@ -303,7 +304,7 @@ fn ask_written(state: &mut State, operation: Operation) -> Vec<Effect> {
     send(state, operation)
 }
 
-/// Asks the cluster for an operation, and notes that it was asked.
+/// Sends an operation without confirmation, and records it as pending.
 fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     if state.replay.is_some() {
         return replay::refuse(state);
@@ -323,7 +324,7 @@ fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     vec![Effect::Ask(Request::new(id, operation))]
 }
 
-/// Shows why nothing was done.
+/// Shows a warning that explains why an action was refused.
 fn toasted(state: &mut State, text: &str) -> Vec<Effect> {
     toast(state, Tone::Warn, text.to_owned());
     Vec::new()

@@ -1,8 +1,7 @@
-//! The mouse: a click selects, a click on what is selected opens it, the wheel scrolls. A right click opens the menu of
-//! a node, and in the partition editor nodes are dragged from group to group.
+//! Handles the mouse. A click selects, a second click opens, a right click shows a menu, and the
+//! wheel scrolls.
 //!
-//! Kept true: no single click changes the cluster, and the mouse can do nothing that keys cannot.
-//! Not here: how a terminal reports it (`tui/input.rs`).
+//! No single click changes the cluster, and every mouse action has a keyboard equivalent.
 
 use ratatui::layout::{Position, Rect};
 
@@ -17,10 +16,10 @@ use crate::tui::menu::Menu;
 use crate::tui::state::{InputMode, State};
 use crate::tui::{entries, order, places, state};
 
-/// Lines that one step of the wheel goes.
+/// The number of lines scrolled per wheel step.
 const WHEEL: usize = 3;
 
-/// `Ctrl-O`: the mouse is the console's, or selects text as everywhere.
+/// Toggles mouse capture. Without capture, the mouse selects text in the terminal.
 pub(super) fn toggle(state: &mut State) -> Vec<Effect> {
     state.mouse = !state.mouse;
     let text = if state.mouse { "a click selects, the wheel scrolls" } else { "the mouse selects text again" };
@@ -28,7 +27,6 @@ pub(super) fn toggle(state: &mut State) -> Vec<Effect> {
     vec![Effect::Mouse(state.mouse)]
 }
 
-/// Takes note of it.
 pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let wheel = match mouse.action {
         MouseAction::Up => Some((BrowseAction::Up, OverlayAction::Up)),
@@ -80,7 +78,7 @@ fn pane(areas: &Areas, at: Position) -> Option<Pane> {
     panes.into_iter().find(|(area, _)| area.contains(at)).map(|(_, pane)| pane)
 }
 
-/// The node whose card or row is below the mouse.
+/// Returns the node whose card or row is under the pointer.
 fn node(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
     if areas.picture.contains(at) {
         return card(state, areas.inner(areas.picture), at);
@@ -101,7 +99,7 @@ fn click(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     Vec::new()
 }
 
-/// The row below the heading of a table.
+/// Returns the index of the table row at `at`, not counting the heading.
 fn row(inner: Rect, at: Position) -> Option<usize> {
     at.y.checked_sub(inner.y + 1).map(usize::from)
 }
@@ -116,7 +114,7 @@ fn card(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
         .map(|node| node.id)
 }
 
-/// Selects the entry below the mouse; opens it if it is selected.
+/// Selects the entry under the pointer, or opens it if it is already selected.
 fn entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     let inner = areas.inner(areas.log);
     let mut left = inner.x + areas.log_label(state);

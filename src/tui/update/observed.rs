@@ -1,6 +1,5 @@
-//! What the cluster tells.
-//!
-//! Kept true: only here does the view of the cluster change.
+//! Applies cluster views, cluster events and answers to the state. No other update changes the
+//! cluster view.
 
 use std::sync::Arc;
 
@@ -21,13 +20,14 @@ use crate::tui::state::{InputMode, PendingOperation, State};
 use crate::tui::undo::UndoStep;
 use crate::tui::{changes, command, milestones};
 
-/// The panels of an idle cluster are drawn so often, in microseconds; the header with its verdict and clock each second.
+/// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
+/// every second.
 const IDLE_PANELS_EVERY_US: u64 = 5_000_000;
 
-/// The cluster published what it is.
+/// Applies a new cluster view.
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
-    // Timers and counts can be followed by eye only in slow motion.
+    // Redraw for timers and counters only in slow motion, where the user can follow them.
     state.dirty |= !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes);
     let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
     if passes(1_000_000) {
@@ -38,7 +38,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     if view.node(state.selected).is_none()
         && let Some(first) = view.nodes.first()
     {
-        // A menu that was opened for the node that is gone must not act on another one.
+        // Close the menu of the removed node, so that it cannot act on another node.
         (state.selected, state.menu) = (first.id, None);
     }
     if let Some(leader) = view.leader().filter(|_| state.selects_leader && state.menu.is_none()) {
@@ -58,7 +58,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     }
 }
 
-/// What happened before this session stands below what it saw itself.
+/// Inserts the journal events from before this session at the old end of the event log.
 fn see_earlier(state: &mut State) {
     let before = Arc::clone(&state.view.past.before);
     let line = |event: &EarlierEvent| {
@@ -74,11 +74,11 @@ fn see_earlier(state: &mut State) {
     state.dirty = true;
 }
 
-/// Something happened, or an operation was answered.
+/// Applies a cluster event or the answer to an operation.
 pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec<Effect> {
     match observation {
         Observation::Event(happened) => on_happened(state, &happened),
-        // What the console keeps of each is `tui/branches.rs`'s.
+        // The event loop has already switched to the new branch's history.
         Observation::Branch { .. } => state.dirty = true,
         Observation::Answered { id, answer } => return on_answer(state, id, &answer),
     }
@@ -101,7 +101,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     if matches!(asked.operation, Operation::Heal) && answer.is_good() {
         sentence += &command::not_healed(&state.view);
     }
-    // Views come now and then: an answer is not older than what happened before it.
+    // The view's clock can lag behind events, so date the answer no earlier than the last event.
     let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
     let at_us = state.view.now_us.max(latest);
     let (text, is_milestone) =
@@ -110,7 +110,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
     if is_of_scene || milestones::changes_clock(&asked.operation) && answer.is_good() {
-        // A warning may be about a key that was pressed after this operation.
+        // Keep a warning, because it may concern a key pressed after this operation.
         state.toast.take_if(|toast| is_of_scene || toast.tone != Tone::Warn);
     } else if !answer.is_good() {
         toast(state, tone, format!("{}: {sentence}", asked.line));
@@ -122,7 +122,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     effects
 }
 
-/// An answer as it may be handed on: without values, where the session hides those of others.
+/// Returns an answer's text for the recording, with values masked if the session masks them.
 fn masked(state: &State, asked: &PendingOperation, text: &str) -> String {
     let has_values = matches!(asked.operation, Operation::Submit { .. } | Operation::Read { .. });
     if has_values && state.view.session.values_masked {
@@ -229,7 +229,7 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
     }
 }
 
-/// What is done all the time; many of them at once become one line.
+/// Classifies recurring events, so that repetitions can be merged into one line.
 fn routine(happened: &ClusterEvent) -> Option<Routine> {
     if let Some((_, term, vain)) = narrate::in_vain(happened) {
         return Some(Routine::Vain(vain, term));

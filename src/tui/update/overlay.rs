@@ -12,7 +12,7 @@ use crate::tui::event::{Code, Key};
 use crate::tui::help::{HelpEntry, find};
 use crate::tui::state::{Help, InputMode, PromptKind, State};
 
-/// A key that edits what is searched for.
+/// Applies an editing key to the list's filter.
 pub(super) fn filter(help: &mut Help, key: Key) {
     if let Some(request) = super::prompt::request(key) {
         help.filter.handle(request);
@@ -20,12 +20,13 @@ pub(super) fn filter(help: &mut Help, key: Key) {
     }
 }
 
-/// Whether it did not come true.
+/// Returns whether the forecast turned out to be wrong.
 pub fn is_wrong(past: &PastForecast) -> bool {
     matches!(past.judged, Some(Judgement::Wrong { .. }))
 }
 
-/// In a detail, keys of the main screen close it and are carried out.
+/// Handles a key that detail pages do not bind. A main-screen key closes the page and then takes
+/// effect.
 pub(super) fn other_key(state: &mut State, key: Key) -> Vec<Effect> {
     if let (InputMode::Detail { of, .. }, Code::Char('y')) = (&state.mode, key.code) {
         return vec![Effect::Copy(Copied::Page(*of))];
@@ -61,7 +62,8 @@ pub(super) fn other_key(state: &mut State, key: Key) -> Vec<Effect> {
     close_for(state, key, about)
 }
 
-/// Closes what lies over the screen and carries the key out there; who asks why asks about what was there.
+/// Closes the open panel and passes `key` to the main screen. If the key opens the Why page, that
+/// page explains `about`.
 pub(super) fn close_for(state: &mut State, key: Key, about: Option<Topic>) -> Vec<Effect> {
     (state.mode, state.search) = (InputMode::Browse, None);
     let effects = super::on_key(state, key);
@@ -71,7 +73,7 @@ pub(super) fn close_for(state: &mut State, key: Key, about: Option<Topic>) -> Ve
     effects
 }
 
-/// A link on which nothing passes: one of the selected node, if there is any.
+/// Returns a blocked link, preferring one of the selected node.
 fn worst_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
     let is_closed =
@@ -82,7 +84,6 @@ fn worst_link(state: &State) -> Option<Topic> {
     bad.first().map(|(from, to)| Topic::Link { from: *from, to: *to })
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: OverlayAction) -> Vec<Effect> {
     let page = state.height.saturating_sub(8).max(1);
     match (&mut state.mode, action) {
@@ -153,15 +154,15 @@ pub(super) fn act(state: &mut State, action: OverlayAction) -> Vec<Effect> {
     Vec::new()
 }
 
-/// What is asked when the console explains: whether writes go through, and what is with the selected node; in the log, with
-/// the marked entry.
+/// Returns the topics of the Why page: writes, and the node, entry or page that the user was
+/// viewing.
 pub fn topics(state: &State) -> [Topic; 2] {
     let node = Topic::Node(Target::Node(state.selected));
     let entry = entries::marked(state).filter(|_| state.focus == Pane::Log).map(Topic::Entry);
     [Topic::Writes, state.why_about.or(entry).unwrap_or(node)]
 }
 
-/// The operation that fixes what is explained, if this session may do it: of the writes first.
+/// Returns the first suggested fix that the session may run, preferring the fix for writes.
 pub fn remedy(state: &State) -> Option<Operation> {
     let session = &state.view.session;
     let remedies = topics(state).into_iter().filter_map(|topic| insight::answer(&state.view, topic).remedy);

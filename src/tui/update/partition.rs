@@ -10,12 +10,11 @@ use crate::tui::layout;
 use crate::tui::partition::{Draft, EditorLayout, GROUPS, Side};
 use crate::tui::state::{InputMode, State};
 
-/// Opens the editor with what holds now.
+/// Opens the editor with the cluster's current partition.
 pub(super) fn open(state: &mut State) {
     state.mode = InputMode::Partition(Draft::of(&state.view));
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
     let last = draft.places.len().saturating_sub(1);
@@ -60,7 +59,8 @@ pub(super) fn act(state: &mut State, action: Act, key: Key) -> Vec<Effect> {
     Vec::new()
 }
 
-/// A click picks a node; it goes to the group in whose column the mouse is, for as long as the button is held.
+/// Handles the mouse. A click picks a node, and dragging moves the node to the group under the
+/// pointer.
 pub(super) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let (body, names) = (layout::areas(state.width, state.height, state).body, layout::name_width(state));
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
@@ -80,7 +80,7 @@ pub(super) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     Vec::new()
 }
 
-/// Moves the node under the cursor, and goes on to the next.
+/// Assigns the selected node to `side`, and selects the next node.
 fn place(draft: &mut Draft, side: Side) {
     let last = draft.places.len().saturating_sub(1);
     if let Some(at) = draft.places.get_mut(draft.cursor) {

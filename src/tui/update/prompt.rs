@@ -1,4 +1,4 @@
-//! A line being typed.
+//! The prompt on the last line, with history, Tab completion and a forecast for the typed command.
 
 use tui_input::{Input, InputRequest};
 
@@ -13,17 +13,17 @@ use crate::tui::event::{Code, Key};
 use crate::tui::state::{HISTORY_KEPT, Help, InputMode, LOAD_RATE, Prompt, PromptKind, State};
 use crate::util::text::is_safe;
 
-/// The longest line that can be typed: a value of 64 KiB with escapes fits.
+/// The maximum line length, which fits an escaped value of 64 KiB.
 const LONGEST: usize = 200_000;
-/// Pasted text longer than this is worth a word.
+/// Pasting more than this many bytes shows a warning.
 const LONG_PASTE: usize = 1024;
 
 pub(super) fn open(state: &mut State, kind: PromptKind) {
     open_with(state, kind, String::new());
 }
 
-/// Opens the prompt for a write. If the selected node is a leader without a majority, the write is addressed to it: a client that looks
-/// for the leader would move on to the other side.
+/// Opens the prompt for a write. If the selected node is a leader without a majority, the write is
+/// addressed to that node. Otherwise the client would switch to the majority's leader.
 pub(super) fn open_submit(state: &mut State) {
     let view = &state.view;
     let is_cut_off =
@@ -32,7 +32,7 @@ pub(super) fn open_submit(state: &mut State) {
     open_with(state, PromptKind::Submit, via.unwrap_or_default());
 }
 
-/// Opens a prompt with the beginning of a line.
+/// Opens a prompt that is prefilled with `line`.
 pub(super) fn open_with(state: &mut State, kind: PromptKind, line: String) {
     // An earlier message would hide the forecast of the line.
     state.toast = None;
@@ -48,7 +48,6 @@ pub(super) fn open_with(state: &mut State, kind: PromptKind, line: String) {
     });
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: Act) -> Vec<Effect> {
     let InputMode::Prompt(prompt) = &mut state.mode else { return Vec::new() };
     let offered = prompt.completions.take();
@@ -78,7 +77,8 @@ pub(super) fn act(state: &mut State, action: Act) -> Vec<Effect> {
     }
 }
 
-/// Replaces the word before the cursor by one that fits: the next of those that were `offered`, or else the first.
+/// Completes the word before the cursor, cycling through `offered` if completion is already in
+/// progress.
 fn complete(state: &mut State, offered: Option<Completions>, forward: bool) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
     if !matches!(prompt.kind, PromptKind::Command | PromptKind::Submit | PromptKind::Read) {
@@ -130,7 +130,7 @@ fn recall(prompt: &mut Prompt, history: &[String], older: bool) {
     }
 }
 
-/// The line of the command line that a prompt's line stands for.
+/// Expands a prompt's input to a full command line.
 pub(super) fn whole(kind: PromptKind, line: &str) -> String {
     match kind {
         PromptKind::Submit => format!("submit {line}"),
@@ -146,7 +146,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
     let kind = prompt.kind;
     let mut line = prompt.input.value().trim().to_owned();
     if kind == PromptKind::Filter {
-        // It was applied while it was typed.
+        // The filter was already applied during typing.
         state.mode = InputMode::Browse;
         if !line.is_empty() {
             remember(&mut state.history[kind.slot()], line);
@@ -201,13 +201,13 @@ fn remember(history: &mut Vec<String>, line: String) {
     }
 }
 
-/// The filter of the focused pane, to be changed.
+/// Opens a prompt to edit the focused pane's filter.
 pub(super) fn open_filter(state: &mut State) {
     let filter = filter_of(state).clone();
     open_with(state, PromptKind::Filter, filter);
 }
 
-/// The filter of the focused pane.
+/// Returns the filter of the focused pane.
 const fn filter_of(state: &mut State) -> &mut String {
     match state.focus {
         Pane::Nodes | Pane::Log => &mut state.filters.nodes,
@@ -215,7 +215,7 @@ const fn filter_of(state: &mut State) -> &mut String {
     }
 }
 
-/// What is typed as a filter is applied at once.
+/// Applies the text of an open filter prompt to the focused pane.
 fn apply_filter(state: &mut State) {
     if let InputMode::Prompt(Prompt { kind: PromptKind::Filter, input, .. }) = &state.mode {
         let typed = input.value().trim().to_owned();
@@ -240,7 +240,7 @@ pub(super) fn again(state: &mut State) -> Vec<Effect> {
     }
 }
 
-/// A key that edits the line.
+/// Applies an editing key to the prompt.
 pub(super) fn edit(state: &mut State, key: Key) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
     prompt.completions = None;
@@ -265,13 +265,14 @@ pub(super) fn edit(state: &mut State, key: Key) {
     apply_filter(state);
 }
 
-/// What cannot be seen in a line cannot be checked before Enter either.
+/// Returns the error for an invisible character, which is rejected because the user cannot review
+/// it.
 fn cannot_be_seen(hidden: char) -> String {
     let code = u32::from(hidden);
     format!("U+{code:04X} is invisible: write it as \"\\u{{{code:x}}}\", in quotes")
 }
 
-/// What a key does to a line of text.
+/// Maps a key to a text editing command.
 pub(super) fn request(key: Key) -> Option<InputRequest> {
     Some(match key.code {
         Code::Char('a') if key.ctrl => InputRequest::GoToStart,
@@ -303,7 +304,8 @@ pub(super) fn request(key: Key) -> Option<InputRequest> {
     })
 }
 
-/// A line with a text put in at its cursor, as far as there is room.
+/// Returns `input` with `text` inserted at the cursor, truncating `text` to respect the length
+/// limit.
 pub(super) fn insert(input: &Input, text: &str, longest: usize) -> Input {
     let room = longest.saturating_sub(input.value().len());
     let (mut value, rest) = split_at_cursor(input);
@@ -312,8 +314,8 @@ pub(super) fn insert(input: &Input, text: &str, longest: usize) -> Input {
     Input::new(value + &rest).with_cursor(cursor)
 }
 
-/// Pasted text goes into the line as one line. What cannot be seen is refused: rewritten it would be another key, and
-/// nobody would notice.
+/// Pastes text into the prompt as one line. Text with invisible characters is rejected, because
+/// silently rewriting it could address a different key.
 pub(super) fn paste(state: &mut State, text: &str) {
     let InputMode::Prompt(prompt) = &mut state.mode else { return };
     prompt.completions = None;

@@ -8,7 +8,6 @@ use crate::tui::effect::Effect;
 use crate::tui::seek::Seek;
 use crate::tui::state::State;
 
-/// Carries an action out.
 pub(super) fn act(action: ReplayAction) -> Vec<Effect> {
     vec![Effect::Replay(match action {
         ReplayAction::GoOn => return vec![Effect::GoOnFromHere],
@@ -26,7 +25,7 @@ pub(super) fn act(action: ReplayAction) -> Vec<Effect> {
     })]
 }
 
-/// Nothing can be done to what is over.
+/// Tells the user that history and recordings are read-only.
 pub(super) fn refuse(state: &mut State) -> Vec<Effect> {
     let is_live = state.replay.as_ref().is_some_and(|position| position.is_live);
     let text = if is_live {

@@ -1,7 +1,4 @@
-//! `/` in a page or in the list of drills: only rows with the typed words are shown.
-//!
-//! Kept true: a search ends with its page.
-//! Not here: the filters of nodes and events, which stay until Esc (`prompt.rs`).
+//! The `/` search in detail pages and in the drill list. A search ends when its page closes.
 
 use super::prompt;
 use crate::tui::action::{Action, BrowseAction, Context, PromptAction};
@@ -10,13 +7,13 @@ use crate::tui::event::Key;
 use crate::tui::keymap::KeyMatch;
 use crate::tui::state::{InputMode, Search, State};
 
-/// Whether what is open is a list that can be searched.
+/// Returns whether the open panel can be searched.
 fn is_list(state: &State) -> bool {
     matches!(state.mode, InputMode::Detail { .. })
         || matches!(&state.mode, InputMode::Drills(drills) if !drills.is_open && state.drill.is_none())
 }
 
-/// Takes a key that begins, changes or ends a search; false for all other keys.
+/// Handles a key that starts, edits or ends a search. Returns whether the key was consumed.
 pub(super) fn takes(state: &mut State, key: Key) -> bool {
     if !is_list(state) {
         return false;

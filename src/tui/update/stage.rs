@@ -10,7 +10,7 @@ use crate::tui::elements::Tone;
 use crate::tui::event::{Code, Key};
 use crate::tui::state::State;
 
-/// `F5` on the main screen: the scenes, where they were left.
+/// Resumes the presentation where it was left.
 pub(super) fn open(state: &mut State) -> Vec<Effect> {
     if state.view.session.hosting == Hosting::Attached {
         return toasted(state, "scenes need their own cluster: run raft-tui --present");
@@ -23,7 +23,6 @@ pub(super) fn open(state: &mut State) -> Vec<Effect> {
     step(state)
 }
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: StageAction, key: Key) -> Vec<Effect> {
     let view = state.view.clone();
     let Some(stage) = &mut state.stage else { return Vec::new() };
@@ -56,7 +55,7 @@ pub(super) fn act(state: &mut State, action: StageAction, key: Key) -> Vec<Effec
     step(state)
 }
 
-/// Does what the show needs next, and tells the speaker where it is.
+/// Sends the scene's next operation, if any, and updates the speaker's notes.
 pub(super) fn step(state: &mut State) -> Vec<Effect> {
     let (view, grammar) = (state.view.clone(), state.grammar);
     let Some(stage) = state.stage.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };

@@ -10,10 +10,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::timeline::{MARKS_MAX, SPANS, Timeline, happened_us};
 use crate::util::units::clock;
 
-/// Steps from one end to the other.
+/// The number of cursor steps across the visible period.
 const STEPS: i64 = 60;
 
-/// Carries an action out.
 pub(super) fn act(state: &mut State, action: TimelineAction) -> Vec<Effect> {
     let now_us = state.view.now_us;
     let oldest_us = state.view.past.before.events.first().map_or(0, |event| -event.since_us.cast_signed());
@@ -35,7 +34,7 @@ pub(super) fn act(state: &mut State, action: TimelineAction) -> Vec<Effect> {
     Vec::new()
 }
 
-/// The main screen, as it was at the moment that is looked at.
+/// Replays the main screen at the time under the cursor.
 fn look_back(state: &mut State) -> Vec<Effect> {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return Vec::new() };
     let Some(at_us) = at_us else {
@@ -48,7 +47,7 @@ fn look_back(state: &mut State) -> Vec<Effect> {
     vec![Effect::Replay(Seek::At(at_us))]
 }
 
-/// Remembers the moment that is looked at.
+/// Adds a mark at the time under the cursor.
 fn mark(state: &mut State) {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
     let at_us = at_us.unwrap_or_else(|| state.view.now_us.cast_signed());
@@ -60,7 +59,7 @@ fn mark(state: &mut State) {
     toast(state, Tone::Info, format!("marked: {when}"));
 }
 
-/// The main screen, with the newest event of that moment selected.
+/// Returns to the main screen, and selects the last event at or before the cursor.
 fn show_events(state: &mut State) {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
     state.mode = InputMode::Browse;

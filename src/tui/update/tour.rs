@@ -47,7 +47,8 @@ fn enter(state: &mut State, tour: Option<Tour>) {
 pub(super) fn step(state: &mut State) -> Vec<Effect> {
     let Some(tour) = &state.tour else { return Vec::new() };
     if let Some(next) = tour.next(&state.view) {
-        // Stopped processes could not be partitioned or healed.
+        // Pause only in-process clusters, because stopped processes cannot be partitioned or
+        // healed.
         let pauses = matches!(next.step, TourStep::Partition | TourStep::Heal)
             && state.view.session.hosting == Hosting::InProcess;
         enter(state, Some(next));

@@ -1,7 +1,7 @@
-//! What this console's own commands and reads came to: a bar each, and the judge's verdict on all of them.
+//! The Clients page, which shows this console's reads and writes as bars, with the linearizability
+//! verdict.
 //!
-//! Kept true: an operation whose outcome is unknown has no end, for it may still be applied.
-//! Not here: the verdict (`check/live.rs`), what is remembered (`tui/calls.rs`).
+//! A call with an unknown outcome has an open-ended bar, because it may still be applied.
 
 use super::widgets::{Span, cut, padded, span, wrap};
 use super::{safety, side};
@@ -13,11 +13,11 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{checks, clock, duration};
 
-/// Columns of an operation's line, at most.
+/// The maximum width of a call's command line.
 const LINE: u16 = 26;
-/// Columns of the outcome.
+/// The width of the outcome column.
 const OUTCOME: u16 = 16;
-/// How many operations share one scale.
+/// The number of recent calls that determine the time scale.
 const SCALED: usize = 24;
 
 fn outcome(call: &OwnCall) -> (String, Slot) {
@@ -29,12 +29,12 @@ fn outcome(call: &OwnCall) -> (String, Slot) {
     }
 }
 
-/// When an operation ended as far as others must count with it; `None`: it has not.
+/// Returns when a call ended, or `None` if it may still take effect.
 fn end_us(call: &OwnCall) -> Option<u64> {
     call.end.filter(|(_, end)| *end != CallEnd::Unknown).map(|(to_us, _)| to_us)
 }
 
-/// The operation on a scale of so many columns from `from_us` to `to_us`.
+/// Renders a call as a bar, on a scale of `columns` cells from `from_us` to `to_us`.
 fn bar(call: &OwnCall, (from_us, to_us): (u64, u64), columns: u16, glyphs: &Glyphs) -> String {
     let columns = u64::from(columns);
     let place =
@@ -46,7 +46,7 @@ fn bar(call: &OwnCall, (from_us, to_us): (u64, u64), columns: u16, glyphs: &Glyp
     format!("{}{body}{open}", " ".repeat(usize::try_from(from).unwrap_or(0)))
 }
 
-/// The judge's verdict on what clients of this console saw.
+/// Returns the line with the linearizability verdict for this console's calls.
 fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
     let rules = &state.view.safety.rules;
     let muted = theme.style(Slot::Muted);

@@ -5,7 +5,7 @@ use crate::tui::event_log::{BranchComparison, EventLine};
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::clock;
 
-/// Columns of a time and the space after it.
+/// The width of a timestamp, including the trailing space.
 const TIME: u16 = 10;
 
 pub(super) fn lines(comparison: &BranchComparison, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {

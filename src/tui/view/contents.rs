@@ -1,7 +1,8 @@
 //! Entries as a list, below the zoomed log: what each holds and how far it has come.
 //!
-//! Kept true: it lists the entries that the log above shows, the newest first, and the selected one among them.
-//! Not here: what an entry is on each node (`log.rs`), all that is known of one (`entry.rs`).
+//! Kept true: it lists the entries that the log above shows, the newest first, and the selected one
+//! among them. Not here: what an entry is on each node (`log.rs`), all that is known of one
+//! (`entry.rs`).
 
 use ratatui::buffer::Buffer;
 

@@ -1,4 +1,4 @@
-//! All that is known of one node or event, as lines.
+//! The scrollable pop-up that hosts all detail pages, and the detail page of an event.
 
 use std::time::Duration;
 
@@ -24,12 +24,12 @@ use crate::util::units::{age, clock, duration, or_dash, percent, rate, size};
 
 type Line = Vec<Span>;
 
-/// Columns that an age and a round trip take at most.
+/// The maximum width of the report age and the round-trip time together.
 const HEARD: usize = 24;
-/// Columns of the word before a value.
+/// The width of the label column.
 const LABEL: usize = 10;
 
-/// The selected node, where there is room beside the events.
+/// Draws the detail panel of the selected node.
 pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let Some(node) = state.selected_node().filter(|_| !area.is_empty()) else { return };
     let context = Context::new(state, theme);
@@ -48,7 +48,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     write(state, &lines, 0, room, buf);
 }
 
-/// What the leader knows of the others, and how long its entries take.
+/// Draws the leader's latencies and its followers' progress.
 pub(super) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
@@ -81,7 +81,7 @@ pub(super) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
     write(state, &lines, 0, room, buf);
 }
 
-/// How wide a page wants to be.
+/// Returns the preferred width of a page.
 const fn columns_of(of: Detail) -> u16 {
     match of {
         Detail::Safety | Detail::Links | Detail::Clients | Detail::Messages => safety::COLUMNS,
@@ -91,7 +91,7 @@ const fn columns_of(of: Detail) -> u16 {
     }
 }
 
-/// What a page says, as text, a line each.
+/// Returns a page as plain text.
 pub(in crate::tui) fn text_of(state: &State, of: Detail, theme: &Theme) -> String {
     let lines = matching(state, of, theme, page(state, of, theme, columns_of(of)).1);
     lines.iter().map(text).collect::<Vec<_>>().join("\n").trim_end().to_owned()
@@ -101,7 +101,7 @@ fn text(line: &Line) -> String {
     line.iter().map(|span| &*span.0).collect::<String>().trim_end().to_owned()
 }
 
-/// The rows that have the words of the search. A table keeps its heading.
+/// Keeps the rows that match the search, and the heading of a table.
 fn matching(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> Vec<Line> {
     let words = state.searched();
     if words.is_empty() || lines.is_empty() {
@@ -109,7 +109,7 @@ fn matching(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> V
     }
     let heading = usize::from(matches!(of, Detail::Links | Detail::Messages));
     let below = lines.split_off(heading);
-    // A row that was wrapped goes on without a label.
+    // A line without a label continues the previous row.
     let rows = below.chunk_by(|_, next| text(next).starts_with(&label("")));
     let found = rows.filter(|row| filters::fits(words, &row.iter().map(text).collect::<String>()));
     lines.extend(found.flatten().cloned());
@@ -119,7 +119,7 @@ fn matching(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> V
     lines
 }
 
-/// A node or an event, over everything else.
+/// Draws a detail page as a pop-up.
 pub(super) fn draw_over(state: &State, of: Detail, scroll: u16, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let columns = columns_of(of).min(area.width);
     let (title, lines) = page(state, of, theme, columns);
@@ -183,7 +183,7 @@ fn write(state: &State, lines: &[Line], scroll: u16, area: Rect, buf: &mut Buffe
     }
 }
 
-/// Whether writes go through, what is with the selected node, and what Enter does about it.
+/// Returns the diagnosis of writes and of the selection, and the fix that Enter applies.
 fn why_lines(state: &State, theme: &Theme, columns: u16) -> Vec<Line> {
     let topics = overlay::topics(state);
     let view = insight::as_running(&state.view);
@@ -256,7 +256,7 @@ pub(super) fn label(word: &str) -> String {
     format!("{word:<LABEL$}")
 }
 
-/// A word and a value over as many lines as it takes.
+/// Formats a label and a value, wrapping the value as needed.
 pub(super) fn told(word: &str, value: &str, slot: Slot, theme: &Theme, columns: u16) -> Vec<Line> {
     let muted = theme.style(Slot::Muted);
     let parts = wrap(value, columns.saturating_sub(LABEL as u16)).into_iter().enumerate();
@@ -265,7 +265,7 @@ pub(super) fn told(word: &str, value: &str, slot: Slot, theme: &Theme, columns: 
         .collect()
 }
 
-/// What a node is, why, and how it is heard.
+/// Returns the lines about a node's role, run state, connection and alarms.
 fn life_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
     let theme = context.theme;
     let (role, style) = context.role(node, false);
@@ -297,7 +297,8 @@ fn life_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
             context.state.age_us(node).map_or_else(|| String::from("no report yet"), |us| format!("age {}", age(us)));
         let round_trip = reach.round_trip_us.map_or_else(|| String::from(unknown), duration);
         let (address, heard) = (or_unknown(&reach.address), format!("{old}  rtt {round_trip}"));
-        // Numbers that change must not move lines: in a narrow panel they have one of their own.
+        // In a narrow panel the timings get their own line, so that changing numbers do not shift
+        // the layout.
         if usize::from(columns) >= LABEL + address.chars().count() + 2 + HEARD {
             lines.extend(told("at", &format!("{address}  {heard}"), Slot::Text, theme, columns));
         } else {
@@ -318,7 +319,7 @@ fn life_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
     lines
 }
 
-/// Faults in force, nodes that stand still, and what was found wrong.
+/// Returns the lines about active faults, stopped nodes and alarms.
 fn cluster_lines(context: &Context<'_>) -> Vec<Line> {
     let lines = side::trouble(context.state, context.theme, true);
     if lines.is_empty() { lines } else { [vec![Vec::new()], lines].concat() }
@@ -334,7 +335,7 @@ fn node_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
     lines
 }
 
-/// What a polled member reports, and which of its sources are missing.
+/// Returns the lines about a polled member's status and its unavailable data sources.
 fn polled_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
     let time = |us: Option<u64>| or_dash(us.map(duration));
     let (vitals, last) = (&node.vitals, node.last.map(|last| last.index));
@@ -385,7 +386,7 @@ fn number_lines(context: &Context<'_>, node: &NodeView, own: &OwnReport, columns
     lines
 }
 
-/// Term, vote, log and state of a node, each with the word before it.
+/// Returns labeled values for a node's term, vote, log and state machine.
 fn log_facts(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
     let name = |id: Option<NodeId>| id.map_or_else(|| String::from(unknown), |id| id.to_string());
     let (term, vote) = (status.hard_state.current_term, status.hard_state.voted_for);
@@ -404,7 +405,7 @@ fn log_facts(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// What a node that runs is doing now.
+/// Returns labeled values for a running node's timers, votes and traffic.
 fn activity_facts(context: &Context<'_>, own: &OwnReport) -> Vec<(&'static str, String)> {
     let (status, metrics) = (&own.status, &own.metrics);
     let ticks = |ticks: u64| duration(ticks * TICK_US);
@@ -427,7 +428,7 @@ fn activity_facts(context: &Context<'_>, own: &OwnReport) -> Vec<(&'static str, 
     facts
 }
 
-/// What is done to messages to and from the node.
+/// Returns the lines about faults on the node's links.
 fn link_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
     let theme = context.theme;
     let mut cut_both = Vec::new();
@@ -460,7 +461,7 @@ fn link_lines(context: &Context<'_>, node: &NodeView, columns: u16) -> Vec<Line>
     lines
 }
 
-/// A leader's followers, as it knows them.
+/// Returns a table of the followers' progress, as tracked by the leader `node`.
 fn peer_lines(context: &Context<'_>, node: &NodeView) -> Vec<Line> {
     let Some(followers) = node.followers.as_ref().filter(|all| !all.is_empty() && node.is_running()) else {
         return Vec::new();

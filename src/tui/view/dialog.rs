@@ -1,4 +1,5 @@
-//! What the console asks, over everything else: what would be done, what is to be expected, and the line to be typed.
+//! What the console asks, over everything else: what would be done, what is to be expected, and the
+//! line to be typed.
 //!
 //! Kept true: the line to be typed and the way out are seen at every size that shows panes.
 
@@ -17,9 +18,9 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::dialog::own_faults;
 
-/// Columns of a dialog.
+/// The width of a dialog.
 const COLUMNS: u16 = 74;
-/// Columns of the word before a value.
+/// The width of the label column.
 const LABEL: usize = 9;
 
 pub(super) fn draw(state: &State, dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -31,7 +32,7 @@ pub(super) fn draw(state: &State, dialog: &Dialog, theme: &Theme, area: Rect, bu
     }
 }
 
-/// The dialog in a few words, where there is only a line.
+/// Returns a one-line form of the dialog, for very small terminals.
 pub(super) fn line(dialog: &Dialog) -> String {
     match dialog {
         Dialog::Arm(_) => String::from("arm: enlarge, or Esc"),
@@ -44,7 +45,7 @@ pub(super) fn line(dialog: &Dialog) -> String {
     }
 }
 
-/// Draws a frame with these lines, and gives the rows below them that are kept for answers.
+/// Draws a dialog's frame and text, and returns the `kept` rows reserved for input below the text.
 fn boxed(
     state: &State,
     theme: &Theme,
@@ -59,7 +60,7 @@ fn boxed(
     blank(theme, place, buf);
     let inner = pane(state, theme, place, buf, &Frame { title, note: &[], focused: true, boxed: true });
     let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
-    // What does not fit is at the end; what is to be typed always fits.
+    // Truncate the text if necessary, so that the input rows always fit.
     let room = inner.height.saturating_sub(kept);
     for (row, line) in lines.iter().take(usize::from(room)).enumerate() {
         Pen::new(buf, inner, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
@@ -72,7 +73,7 @@ fn columns(area: Rect) -> u16 {
     COLUMNS.min(area.width).saturating_sub(4)
 }
 
-/// A word and a value, over as many lines as it takes.
+/// Appends a label and a value, wrapping the value as needed.
 fn say(lines: &mut Vec<Vec<Span>>, theme: &Theme, room: u16, word: &str, value: &str, style: Style) {
     for (at, part) in wrap(value, room.saturating_sub(LABEL as u16)).into_iter().enumerate() {
         let label = format!("{:<LABEL$}", if at == 0 { word } else { "" });
@@ -189,7 +190,7 @@ fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf
     pen.put("Enter: do it", theme.style(Slot::Key)).put("  Esc: cancel", theme.style(Slot::Muted));
 }
 
-/// What would be done, where, for how long, and what is to be expected.
+/// Returns the lines that describe an operation, its target, its duration and its forecast.
 fn facts(
     state: &State,
     impact: &Impact,

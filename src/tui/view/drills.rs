@@ -13,16 +13,15 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{duration, exact_duration};
 
-/// Columns at most.
+/// The maximum width of the panel.
 const COLUMNS: u16 = 116;
-/// Columns of a name in the list.
+/// The width of the name column.
 const NAME: u16 = 18;
-/// Columns of the word before a value.
+/// The width of the label column.
 const LABEL: usize = 10;
 
 type Lines = Vec<Vec<Span>>;
 
-/// Draws what is open.
 pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
     let columns = COLUMNS.min(area.width).saturating_sub(4);
@@ -39,7 +38,7 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
     let mut place = middle(area, COLUMNS, rows.saturating_add(2));
     if state.drill.is_some() {
-        // The cluster stays in view while the drill breaks it.
+        // Dock the panel at the bottom, so that the cluster stays visible during the drill.
         place = Rect { y: area.bottom() - place.height, height: place.height, ..area };
     }
     blank(theme, place, buf);
@@ -62,7 +61,7 @@ pub(super) fn draw(state: &State, drills: &Drills, theme: &Theme, area: Rect, bu
     }
 }
 
-/// A word and a value, over as many lines as it takes.
+/// Appends a label and a value, wrapping the value as needed.
 fn say(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, style: Style) {
     for (at, part) in wrap(&clean(value), columns.saturating_sub(LABEL as u16)).into_iter().enumerate() {
         let label = format!("{:<LABEL$}", if at == 0 { word } else { "" });
@@ -70,7 +69,7 @@ fn say(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, 
     }
 }
 
-/// One line for each drill; the selected one has as many as its hypothesis takes.
+/// Returns one line per drill. The selected drill's hypothesis is wrapped over further lines.
 fn list(drills: &Drills, theme: &Theme, columns: u16) -> Lines {
     if drills.all.is_empty() {
         return vec![vec![span("no matching drills", theme.style(Slot::Muted))]];
@@ -86,7 +85,7 @@ fn list(drills: &Drills, theme: &Theme, columns: u16) -> Lines {
     lines
 }
 
-/// What the selected drill would do now.
+/// Returns the lines that describe what the selected drill would do now.
 fn planned(state: &State, drills: &Drills, theme: &Theme, columns: u16) -> Lines {
     let Some((name, drill)) = drills.picked() else { return Lines::new() };
     let (text, muted) = (theme.style(Slot::Text), theme.style(Slot::Muted));
@@ -137,7 +136,7 @@ const fn slot(verdict: DrillVerdict) -> Slot {
     }
 }
 
-/// How far the drill has come.
+/// Returns the lines that describe the running drill's progress.
 fn running(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
     let progress = &run.progress;
     let mut lines = Lines::new();
@@ -160,7 +159,7 @@ fn running(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
     lines
 }
 
-/// A condition with what is seen of it now.
+/// Formats a condition with its status and its currently observed value.
 fn live(LiveCondition { condition, ruling, is_true, seen }: &LiveCondition, theme: &Theme) -> Vec<Span> {
     let (word, slot) = match (ruling, is_true) {
         (Some(Ruling::Held), _) => ("ok", Slot::Ok),
@@ -176,7 +175,6 @@ fn live(LiveCondition { condition, ruling, is_true, seen }: &LiveCondition, them
     ]
 }
 
-/// The report.
 fn ended(end: &DrillEnd, theme: &Theme, columns: u16) -> Lines {
     let mut lines = Lines::new();
     for (at, line) in end.lines.iter().enumerate() {

@@ -1,7 +1,6 @@
-//! All that is known of one entry: what it holds, what it is on each node, when it got there, and what replaced it.
+//! The detail page of a log entry: its command, its timestamps and its state on each node.
 //!
-//! Kept true: what this console was never told is shown as unknown.
-//! Not here: why it is not committed (`insight/`).
+//! Anything that this console did not observe is shown as unknown.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::clock;
 
-/// What an entry is on a node, in words.
+/// Returns the description, term and style for an entry's state on one node.
 fn word(cell: Cell) -> (&'static str, Option<u64>, Slot) {
     match cell {
         Cell::Unknown => ("unknown", None, Slot::Unknown),
@@ -31,7 +30,8 @@ fn word(cell: Cell) -> (&'static str, Option<u64>, Slot) {
     }
 }
 
-/// Who has it on disk, as its leader counts, and by when at the latest.
+/// Lists the nodes that have persisted the entry according to the leader, with an upper bound on
+/// the time.
 fn acknowledged(state: &State, context: &Context<'_>, index: Index) -> Option<String> {
     let leader = context.leader?;
     let own = leader.status().filter(|status| status.durable >= index).map(|_| leader.id);
@@ -41,7 +41,7 @@ fn acknowledged(state: &State, context: &Context<'_>, index: Index) -> Option<St
     if all.is_empty() {
         return Some("none yet".to_owned());
     }
-    // Leaders report now and then: those of one report stand together.
+    // Group the nodes by the leader report in which their acknowledgment first appeared.
     let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();
     for node in all {
         known.entry(state.told.on_disk_us(node, index)).or_default().push(node);

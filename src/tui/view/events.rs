@@ -1,4 +1,4 @@
-//! What happened, newest first, with what was asked and is not answered on top.
+//! The events pane, which lists pinned events, pending requests and then all events, newest first.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ use crate::tui::{layout, order};
 use crate::util::text::utc;
 use crate::util::units::{clock, duration};
 
-/// Columns of the time.
+/// The width of the time column.
 const TIME: u16 = 9;
-/// Letters of a day: `2026-11-22`.
+/// The length of a date such as `2026-11-22`.
 const DAY: usize = 10;
-/// Rows of a long event.
+/// The maximum number of rows per event.
 const ROWS: usize = 3;
 
 pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -98,7 +98,7 @@ fn draw_pins(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect
     Rect { y: area.y + rows, height: area.height - rows, ..area }
 }
 
-/// What stands in the frame: whether values are masked, and what is shown.
+/// Returns the frame's note about masking, the filter and the scroll position.
 fn note(state: &State, theme: &Theme) -> [Span; 2] {
     let muted = theme.style(Slot::Muted);
     let newest = state.events.newest();
@@ -125,8 +125,10 @@ fn note(state: &State, theme: &Theme) -> [Span; 2] {
     [span(masked, muted), note]
 }
 
-/// Cluster time. The time of day, or the day if that is another, for what was before this session, and for clusters that others
-/// look at too: each console counts from its own start.
+/// Formats an event's time, normally as cluster time.
+///
+/// Cluster time starts anew with each console, so attached clusters and journal events use UTC
+/// instead: the time of day for today, and otherwise the date.
 pub(super) fn time(state: &State, line: &EventLine) -> String {
     let Some(unix_us) =
         line.unix_us.filter(|us| *us > 0 && (line.earlier || state.view.session.hosting == Hosting::Attached))
@@ -140,7 +142,8 @@ pub(super) fn time(state: &State, line: &EventLine) -> String {
     part.strip_prefix("20").filter(|day| day.contains('-')).unwrap_or(part).to_owned()
 }
 
-/// How often routine happened, if more than once; and for how long.
+/// Formats the repeat count and duration of a merged line. Returns an empty string for a single
+/// event.
 fn times(line: &EventLine) -> String {
     match line.times {
         0 | 1 => String::new(),
@@ -149,7 +152,7 @@ fn times(line: &EventLine) -> String {
     }
 }
 
-/// The rows of an event: work, and what happened often, has one; anything else is told whole as far as a few rows go.
+/// Wraps an event's text over a few rows. Commits, applies and repeated events get only one row.
 fn rows_of(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Vec<String> {
     let text = glyphs.spell(order::event_text(state, line));
     let times = width(&times(line));
@@ -164,7 +167,7 @@ fn rows_of(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Ve
     rows
 }
 
-/// The top line, so that the selected one is within so many rows.
+/// Returns the serial number of the top line, chosen so that the selection fits within `rows`.
 fn top(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option<u64> {
     let at = state.events.at?;
     let height = |serial| state.events.line(serial).map_or(1, |line| rows_of(state, line, columns, glyphs).len());

@@ -1,7 +1,6 @@
-//! What was forecast, what came of it, and one of them in full.
+//! The Forecasts page, which lists forecasts and their outcomes, newest first.
 //!
-//! Kept true: the newest stand first; the score counts all, also those that are no longer listed.
-//! Not here: the forecasts and their words (`insight/forecast.rs`, `insight/forecast_words.rs`).
+//! The score also counts forecasts that are no longer listed.
 
 use super::detail::told;
 use super::widgets::{Span, span};
@@ -13,7 +12,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::overlay::is_wrong;
 use crate::util::units::clock;
 
-/// Columns of the widest list.
+/// The maximum width of the page.
 pub(super) const COLUMNS: u16 = 116;
 
 const fn slot(judged: Option<&Judgement>) -> Slot {
@@ -28,7 +27,7 @@ fn word(past: &PastForecast) -> &'static str {
     past.judged.as_ref().map_or("open", Judgement::name)
 }
 
-/// The list, or the forecast with this number.
+/// Returns the lines for the forecast numbered `shown`, or else for the list of forecasts.
 pub(super) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u64>) -> Vec<Vec<Span>> {
     let forecasts = &state.view.forecast_log.forecasts;
     let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));

@@ -1,7 +1,7 @@
 //! The header: who leads, how many nodes are up, whether writes work, and the clock.
 //!
-//! It is one line for the console's own cluster. An attached console also names the cluster and its permissions, and has a second line
-//! for writes and problems.
+//! It is one line for the console's own cluster. An attached console also names the cluster and its
+//! permissions, and has a second line for writes and problems.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -20,9 +20,9 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{age, minutes, or_dash};
 
-/// From this width, the mode is written in full.
+/// The minimum terminal width for the long form of the session mode.
 const USUAL: u16 = 80;
-/// From this width, so are the pace and the clock.
+/// The minimum terminal width for the long forms of the pace and the clock.
 const ROOMY: u16 = 110;
 
 pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
@@ -38,7 +38,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         writes.extend(health::problems(state, view, theme));
         statements::write(Pen::new(buf, areas.verdict, 0, state).skip(1), writes);
     }
-    // The clock is left out before anything essential is.
+    // Drop the clock if the essential items would not fit otherwise.
     let needed: u16 =
         first.iter().filter(|one| one.keep >= 10).map(|one| spans_width(&one.short).min(area.width) + 2).sum();
     let mut right = clock(state, theme);
@@ -48,7 +48,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     Pen::new(buf, area, 0, state).skip(column).spans(&right);
 }
 
-/// Which cluster this is, and what the console may do to it.
+/// Returns the header items for the cluster's name and the session's mode.
 fn identity(state: &State, theme: &Theme) -> Vec<Statement> {
     let (view, bar) = (&state.view, theme.style(Slot::Bar));
     let mut all = vec![say(3, vec![span("raft-tui", bar)])];
@@ -77,10 +77,10 @@ fn identity(state: &State, theme: &Theme) -> Vec<Statement> {
     all
 }
 
-/// Who leads, according to the nodes.
+/// Returns the header item that names the nodes that claim leadership.
 fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
     let mut leaders = view.self_declared_leaders();
-    // A node that has stopped reporting may no longer call itself leader.
+    // Ignore leaders with stale reports, because they may have stepped down since.
     if leaders.iter().any(|leader| state.stale_us(leader).is_none()) {
         leaders.retain(|leader| state.stale_us(leader).is_none());
     }
@@ -110,7 +110,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> Statement {
     Statement { keep: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
-/// How many nodes are up. A node that an injected fault cuts off still runs, so it counts.
+/// Returns how many nodes are up. A node that an injected fault cuts off still runs, so it counts.
 fn nodes_up(view: &ClusterView, theme: &Theme) -> Statement {
     let is_own = view.session.hosting != Hosting::Attached;
     let reporting = view.nodes.iter().filter(|node| node.is_running() && !node.is_stale());
@@ -136,7 +136,7 @@ fn joint(view: &ClusterView, theme: &Theme) -> Option<Statement> {
     Some(Statement { keep: GROWS, long: vec![span(long, style)], short: vec![span("joint config", style)] })
 }
 
-/// What the console may do now, in words; empty for one that owns its cluster.
+/// Describes the session's mode. Returns an empty string if the console started the cluster.
 pub(super) fn mode_word(state: &State) -> String {
     match &state.view.session.mode {
         SessionMode::Own => String::new(),
@@ -148,7 +148,7 @@ pub(super) fn mode_word(state: &State) -> String {
     }
 }
 
-/// What the console may do now, as a band.
+/// Returns the highlighted header item for the session's mode.
 fn mode(state: &State, theme: &Theme) -> Option<Statement> {
     let slot = match &state.view.session.mode {
         SessionMode::Own => return None,
@@ -164,14 +164,14 @@ fn mode(state: &State, theme: &Theme) -> Option<Statement> {
     Some(Statement { keep: 9, long, short })
 }
 
-/// The age of the oldest report among the nodes that answer.
+/// Returns the age of the oldest report among the nodes that answer.
 fn report_age(state: &State, theme: &Theme) -> Span {
     let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age_us(node)).max();
     let slot = if oldest >= Some(STALE_US) { Slot::Warn } else { Slot::Muted };
     span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot))
 }
 
-/// The position in the past, in cluster time.
+/// Formats the playback position in cluster time.
 fn position(state: &State, position: &Position) -> String {
     let word = if position.is_live { "PAST" } else { "RECORDING" };
     let speed = match (position.is_playing, SPEEDS[position.speed]) {
@@ -182,7 +182,7 @@ fn position(state: &State, position: &Position) -> String {
     format!(" {word} {} of {}{speed} ", minutes(state.view.now_us), minutes(position.last_us))
 }
 
-/// The right end of the header: the pace, and the cluster's time.
+/// Returns the right end of the header: the pace, and the cluster's time.
 fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     let (view, is_roomy) = (&state.view, state.width >= ROOMY);
     let is_attached = view.session.hosting == Hosting::Attached;

@@ -1,6 +1,7 @@
-//! Whether writes work and what is wrong, as statements for the header and the notice line.
+//! Summarizes write availability and problems for the header and the notice line.
 //!
-//! `view` is always the cluster as if its clock were running, so a pause changes none of these statements.
+//! Callers pass `view` as if the cluster's clock were running, so pausing does not change the
+//! summary.
 
 use super::safety;
 use super::statements::{GROWS, Statement, say};
@@ -14,10 +15,10 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{age, counted, duration, rate, seconds};
 
-/// Bars in the chart of the last minute.
+/// The number of bars in the chart of the last minute.
 const BARS: usize = 20;
 
-/// Whether the console's own nodes are still opening their stores.
+/// Returns whether the console's own nodes are still opening their stores.
 pub(super) fn is_starting(view: &ClusterView) -> bool {
     let starts = view.nodes.iter().filter(|node| matches!(node.run_state, RunState::Starting | RunState::Connecting));
     view.session.hosting != Hosting::Attached
@@ -29,7 +30,7 @@ fn needs_only_time(view: &ClusterView) -> bool {
     is_starting(view) || insight::is_electing(view)
 }
 
-/// The verdict on writes in two words, and its style.
+/// Returns the verdict on writes in two words, and its style.
 pub(super) fn verdict_words(view: &ClusterView) -> (&'static str, Slot) {
     match insight::verdict(view) {
         Verdict::Ok { .. } | Verdict::Idle => ("writes work", Slot::Ok),
@@ -40,7 +41,7 @@ pub(super) fn verdict_words(view: &ClusterView) -> (&'static str, Slot) {
     }
 }
 
-/// Whether writes work, how many nodes may fail, and whether a safety rule is broken.
+/// Returns whether writes work, how many nodes may fail, and whether a safety rule is broken.
 pub(super) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<Statement> {
     let (verdict, (words, slot)) = (insight::verdict(view), verdict_words(view));
     let since = insight::waiting_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
@@ -83,7 +84,8 @@ fn tolerates(view: &ClusterView, theme: &Theme) -> Statement {
     Statement { keep: 7, long, short }
 }
 
-/// Why writes do not work, or else the nodes that do not help; then halts, alarms, faults and the load.
+/// Returns status items for the cause of stalled writes or degraded nodes, then for halts, alarms,
+/// faults and load.
 pub(super) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<Statement> {
     let mut all: Vec<_> = cause(state, view, theme).into_iter().collect();
     let bad = |keep, short: String, more: String| {
@@ -124,7 +126,7 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<Statement> 
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let verdict = insight::verdict(view);
     if verdict.is_good() {
-        // The fault itself is named next to this, in fewer words than its cut links.
+        // Do not list cut links when a fault is active, because the fault's own item is shorter.
         let is_news = |(_, hold): &(_, Hold)| view.faults.is_empty() || !matches!(hold, Hold::Cut { .. });
         let short = vec![span(clean(&why.reason.missing_words()), theme.style(Slot::Warn))];
         let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
@@ -138,19 +140,19 @@ fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<Statement> 
     (!needs_only_time(view)).then_some(Statement { keep: GROWS, long, short })
 }
 
-/// What a node found wrong, and who says so.
+/// Formats an alarm with the node that raised it.
 pub(super) fn alarm_words(alarm: &Alarm) -> String {
     format!("{}: {}", alarm.node, clean(&alarm.text))
 }
 
-/// A fault with the time that is left of it and who put it there.
+/// Formats a fault with its remaining time and its owner.
 pub(super) fn fault_words(state: &State, fault: &ActiveFault) -> String {
     let left = fault.left_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
     let by = fault.by.as_ref().map_or_else(String::new, |by| format!("  by {}", clean(by)));
     format!("{}{left}{by}", clean(&fault.text))
 }
 
-/// How writes went in the last minute, whoever sent them.
+/// Returns a chart of the last minute's write throughput, across all clients.
 fn lately(state: &State, theme: &Theme) -> Option<Vec<Span>> {
     let lately = insight::lately(&state.view)?;
     let glyphs = Glyphs::of(state.ascii);

@@ -1,7 +1,6 @@
-//! More nodes than tiles can show: one sign each, by how far it lags, and a line that names those in trouble.
+//! The heat grid for large clusters, with one symbol per node that shows its lag.
 //!
-//! Kept true: a lag that is not known is not drawn as none.
-//! Not here: places (`tui/places.rs`), the frame around it (`picture/`).
+//! An unknown lag is never drawn as zero. The last line names the unhealthy nodes.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -14,7 +13,7 @@ use crate::raft::Role;
 use crate::tui::places::HEAT_LABEL;
 use crate::tui::theme::Slot;
 
-/// The signs of followers: for a lag below so many entries, and their words in the legend.
+/// The lag levels, as exclusive upper bound, symbol, legend text and style.
 const LEVELS: [(u64, &str, &str, Slot); 4] = [
     (1, ".", "in sync", Slot::Text),
     (100, ":", "lag < 100", Slot::Text),
@@ -22,7 +21,7 @@ const LEVELS: [(u64, &str, &str, Slot); 4] = [
     (u64::MAX, "@", "more", Slot::Bad),
 ];
 
-/// The lag of a follower that runs and is trusted.
+/// Returns a node's lag if it is a running follower that is not quarantined.
 fn lag(context: &Context<'_>, node: &NodeView) -> Option<u64> {
     let follows = context.is_fresh(node) && node.role == Some(Role::Follower) && !node.is_quarantined();
     context.view.lag(node).filter(|_| follows)
@@ -49,7 +48,7 @@ pub(super) fn draw(context: &Context<'_>, cells: &[Rect], room: Rect, buf: &mut 
     if cells.len() < context.view.nodes.len() {
         pen.put(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
     }
-    // The leader first, then nodes that do not follow, then those that lag the most.
+    // List the leader first, then other non-followers, then followers by descending lag.
     let mut named: Vec<_> = context.view.nodes.iter().map(|node| (node, lag(context, node))).collect();
     named.retain(|(_, lag)| lag.is_none_or(|lag| lag >= LEVELS[1].0));
     named.sort_by_key(|(node, lag)| (!node.is_leader(), context.is_fresh(node), lag.map(std::cmp::Reverse)));
@@ -59,7 +58,7 @@ pub(super) fn draw(context: &Context<'_>, cells: &[Rect], room: Rect, buf: &mut 
     }
 }
 
-/// What the signs mean.
+/// Writes the legend of the heat grid.
 pub(super) fn legend(context: &Context<'_>, pen: &mut Pen<'_>) {
     for (_, sign, words, slot) in LEVELS {
         pen.skip(1).put(sign, context.theme.style(slot)).skip(1).put(words, context.theme.style(Slot::Muted)).skip(2);

@@ -1,4 +1,5 @@
-//! The help page: keys, words, operations and symbols under their headings. Typing searches it, and Enter runs the selected entry.
+//! The help page: keys, words, operations and symbols under their headings. Typing searches it, and
+//! Enter runs the selected entry.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -11,9 +12,9 @@ use crate::tui::help::{HelpEntry, find};
 use crate::tui::state::{Help, State};
 use crate::tui::theme::{Slot, Theme};
 
-/// Columns of the keys.
+/// The width of the key column.
 const KEYS: u16 = 12;
-/// Columns of the list.
+/// The width of the help panel.
 const COLUMNS: u16 = 100;
 
 pub(super) fn draw(state: &State, help: &Help, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -53,7 +54,7 @@ pub(super) fn draw(state: &State, help: &Help, theme: &Theme, area: Rect, buf: &
     }
 }
 
-/// An entry on as many rows as it needs.
+/// Formats a help entry, wrapping its description as needed.
 fn rows(state: &State, theme: &Theme, entry: &HelpEntry, columns: u16) -> Vec<Vec<Span>> {
     let (name, text, slots) = match entry {
         HelpEntry::Key(row) => {

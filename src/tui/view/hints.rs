@@ -1,4 +1,4 @@
-//! The last line: the keys that work here, or the line being typed.
+//! The last line of the screen, which shows key hints unless a prompt or search is open.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -13,7 +13,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::context;
 use crate::tui::{command, state};
 
-/// Columns from which hints may take more than a word.
+/// The minimum terminal width for the long forms of hints.
 const ROOMY: u16 = 100;
 
 /// The hints of the main screen that come before all others, in this order.
@@ -67,7 +67,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
 }
 
-/// The words that Tab goes through, as many as fit; the selected one is among them.
+/// Draws as many completions as fit, including the selected one.
 fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row: Rect, buf: &mut Buffer) {
     let Completions { words, selected } = completions;
     let columns =
@@ -80,7 +80,7 @@ fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row
     }
 }
 
-/// The words of a search: with a cursor while they are typed, then before the keys of the page.
+/// Draws the search text, with a cursor during editing and followed by the key hints afterwards.
 fn draw_search(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let mut pen = Pen::new(buf, area, 0, state);
     pen.skip(1).put("/", theme.style(Slot::Key));
@@ -131,12 +131,12 @@ fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         }
         let mut keys = state.keymap.shown(row);
         if text == "views" {
-            // The first of its two keys opens the menu of views.
+            // Show only the prefix key, which opens the menu of views.
             keys = keys.split(' ').next().unwrap_or_default().to_owned().into();
         }
         [span(keys, theme.style(key)), span(format!(" {text}"), theme.style(word))]
     };
-    // Help and the way out are always at the right. The other keys get the remaining room.
+    // The help and exit hints are always at the right. The other hints share the remaining width.
     let Some((out, others)) = rows.split_last() else { return };
     let (help, others): (Vec<&Row>, Vec<&Row>) =
         others.iter().partition(|row| row.action == Action::Browse(BrowseAction::Help));
@@ -174,7 +174,7 @@ fn draw_prompt(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &
     }
 }
 
-/// A line being typed, with its cursor as a cell of its own.
+/// Draws a text field and its cursor.
 pub(super) fn draw_line(pen: &mut Pen<'_>, input: &tui_input::Input, theme: &Theme) {
     let style = theme.style(Slot::Input);
     let room = usize::from(pen.left().saturating_sub(2)).max(1);

@@ -1,7 +1,7 @@
-//! The rest of what a node reports of itself, below its detail: nothing that it tells stays out of sight.
+//! The details of a node, for the side panels and for the node's detail page.
 //!
-//! Kept true: each value is the node's own; what an older node does not tell is left out.
-//! Not here: what matters most of a node (`detail.rs`).
+//! The page shows everything that the node reports. Values that an older node does not report are
+//! omitted.
 
 use super::detail::told;
 use super::nodes::Context;
@@ -29,7 +29,7 @@ fn members(configuration: &Configuration) -> String {
     format!("voters {}{before}{learners}; at entry {}", voters, configuration.index())
 }
 
-/// What its Raft core says that the detail does not.
+/// Returns labeled values for the Raft status fields that the summary omits.
 fn core(status: &Status) -> Vec<(&'static str, String)> {
     let runs = status.terms.iter().rev().take(5).map(|run| format!("{} from {}", run.term, run.first));
     let mut facts = vec![
@@ -137,7 +137,7 @@ fn around(surroundings: &Surroundings) -> Vec<(&'static str, String)> {
     facts
 }
 
-/// All of that, with how old it is.
+/// Returns the remaining details of a node's report, with the report's age.
 pub(super) fn lines(context: &Context<'_>, node: &NodeView, own: &OwnReport, columns: u16) -> Vec<Vec<Span>> {
     let age = context
         .state

@@ -1,7 +1,7 @@
-//! The links between nodes: a row sends, a column receives; what was measured, and beside it what is done on purpose.
+//! The Links page, a matrix with a row per sender and a column per receiver.
 //!
-//! Kept true: a cell shows what probes found, never what a fault should do; where nothing was measured it says so.
-//! Not here: what follows from probes (`insight/links.rs`).
+//! Cells show probe results rather than the expected effect of faults. Unmeasured links are marked
+//! as such.
 
 use super::nodes::Context;
 use super::widgets::{Span, cut, padded, span, width, wrap};
@@ -14,10 +14,10 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{age, duration};
 
-/// Columns of a cell with words; in narrower ones there is a sign.
+/// The minimum and maximum width of a cell with text. Narrower cells show only a symbol.
 const CELL: (u16, u16) = (9, 14);
 
-/// What is done to messages on a link, in few words.
+/// Returns a short description of a link fault.
 pub(super) fn rule_words(rule: LinkRule) -> String {
     match rule {
         LinkRule::Cut { kind: None } => String::from("cut"),
@@ -41,7 +41,7 @@ struct Drawn<'a> {
     from: NodeId,
     to: NodeId,
     link: MeasuredLink,
-    /// What was measured in the other direction.
+    /// The measured reachability in the opposite direction.
     back: Reachability,
 }
 
@@ -49,7 +49,8 @@ impl<'a> Drawn<'a> {
     fn new(context: &'a Context<'a>, from: NodeId, to: NodeId) -> Self {
         let mut link = insight::link(context.view, from, to);
         if let Reachability::Open { lost } = &mut link.reachability {
-            // There is one probe per second. Losses that a healed fault may have caused say nothing about the link now.
+            // There is one probe per second. Losses that a healed fault may have caused say nothing
+            // about the link now.
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.past.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed && context.state.capabilities.is_own && context.view.rules_on(from, to).next().is_none() {
@@ -59,7 +60,7 @@ impl<'a> Drawn<'a> {
         Self { context, from, to, link, back: insight::link(context.view, to, from).reachability }
     }
 
-    /// Only the other direction works.
+    /// Returns whether the link is blocked while the opposite direction works.
     fn is_one_way(&self) -> bool {
         matches!((self.link.reachability, self.back), (Reachability::Closed { .. }, Reachability::Open { .. }))
     }
@@ -68,7 +69,7 @@ impl<'a> Drawn<'a> {
         self.context.view.rules_on(self.from, self.to).next().is_some()
     }
 
-    /// A fault stops everything on it.
+    /// Returns whether an injected fault blocks all messages on the link.
     fn is_cut(&self) -> bool {
         self.context.view.is_cut(self.from, self.to)
     }
@@ -84,7 +85,7 @@ impl<'a> Drawn<'a> {
         }
     }
 
-    /// The state in one cell.
+    /// Returns the symbol for the link's state.
     fn sign(&self) -> &'static str {
         let glyphs = self.context.glyphs;
         match self.link.reachability {
@@ -110,7 +111,7 @@ impl<'a> Drawn<'a> {
         }
     }
 
-    /// What is worth a sentence: what was found, then what is done on purpose.
+    /// Describes the link's measurements and injected faults. Returns `None` for a normal link.
     fn sentence(&self) -> Option<String> {
         let Self { context, from, to, link, .. } = self;
         let rules: Vec<_> = context.view.rules_on(*from, *to).map(rule_words).collect();
@@ -132,7 +133,7 @@ impl<'a> Drawn<'a> {
     }
 }
 
-/// The matrix, and a line for each link that stands out.
+/// Returns the link matrix, followed by a line for each abnormal link.
 pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let context = Context::new(state, theme);
     let (muted, heading) = (theme.style(Slot::Muted), theme.style(Slot::Heading));
@@ -145,7 +146,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let method = if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
     let mut lines = vec![vec![span(format!("rows send, columns receive; {method}"), muted)]];
     let mut head = vec![span(padded("", name), heading)];
-    // Where there is no room for a name, its last characters.
+    // Shorten names that do not fit to their last characters.
     let short = |id: &NodeId| {
         let name: Vec<char> = id.to_string().chars().skip(1).collect();
         name[name.len().saturating_sub(usize::from(cell - 1))..].iter().collect::<String>()

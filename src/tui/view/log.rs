@@ -1,7 +1,8 @@
-//! The logs: one row per node and one column per entry. A cell shows the entry's value, or under load its term.
+//! The log pane, with one row per node and one column per entry. A cell shows the entry's value, or
+//! its term under load.
 //!
-//! `[Oslo]` is applied, `(Oslo)` is committed, `Oslo` is neither, and `!Rome!` conflicts with the leader's log. Color only
-//! distinguishes terms. `‹` and `›` point to entries that stand out beyond the edge.
+//! `[Oslo]` is applied, `(Oslo)` is committed, `Oslo` is neither, and `!Rome!` conflicts with the
+//! leader's log. Color only distinguishes terms. `‹` and `›` point to problems beyond the edge.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -37,15 +38,15 @@ fn cell_text(theme: &Theme, glyphs: &Glyphs, cell: Cell, label: Option<String>) 
     (cell.marked(label).unwrap_or_else(|| format!(" {other}")), style)
 }
 
-/// What the matrix shows now.
+/// A widget that draws the visible log entries of each node, below their indexes.
 struct Matrix<'a> {
     context: &'a Context<'a>,
     inner: Rect,
     columns: Vec<LogColumn>,
-    /// Columns before the first entry.
+    /// The width of the node labels before the first entry.
     label: u16,
     standouts: Vec<Standout>,
-    /// The entry that Enter opens, where keys go to the log.
+    /// The entry that Enter opens, if the log pane has the focus.
     selected: Option<Index>,
 }
 
@@ -83,14 +84,14 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
 }
 
-/// What the marks in the cells mean, as far as that fits in `room`.
+/// Returns as much of the log's legend as fits in `room`.
 pub(super) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
     let follow = format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow));
     let commit = state.view.leader().and_then(|leader| leader.commit);
     let parts = [
         (state.log != LogScroll::Follow).then_some(follow.as_str()),
         Some("[ ] committed"),
-        // Until the leader has committed its own entry, either one may win.
+        // Either of two conflicting entries may survive until the leader commits its version.
         standouts(&state.view)
             .iter()
             .find(|one| one.is_conflict)
@@ -108,12 +109,13 @@ pub(super) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
 }
 
 impl Matrix<'_> {
-    /// Where the column at `place` starts.
+    /// Returns the x coordinate of the column with index `place`.
     fn start_of(&self, place: usize) -> u16 {
         self.inner.x + self.label + self.columns.iter().take(place).map(|column| column.width).sum::<u16>()
     }
 
-    /// The indexes above the entries. Where they do not all fit, the selected entry and then the newest ones get theirs.
+    /// Draws the indexes above the entries. If they overlap, the selected entry and then the newest
+    /// entries take priority.
     fn draw_indexes(&self, buf: &mut Buffer) {
         let Context { state, theme, .. } = self.context;
         if self.columns.is_empty() {
@@ -166,7 +168,7 @@ impl Matrix<'_> {
         self.draw_edges(node.id, y, buf);
     }
 
-    /// Signs where something stands out beyond the first and the last entry in view.
+    /// Draws arrows at the edges of a row if the node has problem entries out of view.
     fn draw_edges(&self, node: NodeId, y: u16, buf: &mut Buffer) {
         let Context { state, theme, glyphs, .. } = self.context;
         let mut entries = self.columns.iter().filter_map(|column| column.index);
@@ -187,7 +189,7 @@ impl Matrix<'_> {
     }
 }
 
-/// What the leader thinks of the others: the next entry to send, the last one known to be there.
+/// Draws the leader's commit index and each follower's match and next index.
 fn draw_leader_line(context: &Context<'_>, inner: Rect, buf: &mut Buffer) {
     let theme = context.theme;
     let y = inner.height.saturating_sub(1);

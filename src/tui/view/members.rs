@@ -1,5 +1,5 @@
-//! The editor of the members: what each node is and is to be, and what a majority is, now and then. While voters change, it
-//! shows both majorities that the cluster needs.
+//! The editor of the members: what each node is and is to be, and what a majority is, now and then.
+//! While voters change, it shows both majorities that the cluster needs.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -16,14 +16,13 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::{command, layout};
 
-/// Columns of a seat.
+/// The width of the status column.
 const SEAT: u16 = 11;
-/// Rows below the nodes: the sets of voters, the ids that are gone, what it means, the command, and space between them.
+/// The number of rows below the table, for the voter sets, removed ids, forecast and command.
 const BELOW: u16 = 8;
-/// Ids that are gone are listed up to so many, the newest.
+/// The maximum number of removed ids listed. The highest ids are shown.
 const GONE_MAX: u64 = 8;
 
-/// The editor, over everything else.
 pub(super) fn draw(state: &State, draft: &MembersDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = Context::new(state, theme);
     let nodes = draft.rows(context.view);
@@ -82,7 +81,7 @@ fn draw_row(context: &Context<'_>, row: MemberRow, picked: bool, label: u16, lin
     }]);
 }
 
-/// What a majority is now and then, what that means, and the command that does it.
+/// Draws the majorities before and after the change, the forecast, and the equivalent command.
 fn draw_meaning(context: &Context<'_>, draft: &MembersDraft, area: Rect, buf: &mut Buffer) {
     let (theme, state, members) = (context.theme, context.state, &context.view.members);
     let muted = theme.style(Slot::Muted);
@@ -123,7 +122,7 @@ fn draw_meaning(context: &Context<'_>, draft: &MembersDraft, area: Rect, buf: &m
     }
 }
 
-/// A set of voters, how many of them run, and how many a majority is.
+/// Formats a voter set with the number of running voters and the size of its majority.
 fn voters_line(context: &Context<'_>, word: &'static str, voters: &[NodeId], new: Option<NodeId>) -> Vec<Span> {
     let theme = context.theme;
     let runs = |voter: &&NodeId| new == Some(**voter) || context.view.node(**voter).is_some_and(NodeView::is_running);
@@ -145,7 +144,7 @@ fn voters_line(context: &Context<'_>, word: &'static str, voters: &[NodeId], new
     ]
 }
 
-/// The nodes that were removed: their ids never come back.
+/// Returns the line that lists removed nodes, whose ids are never reused.
 fn gone(context: &Context<'_>) -> Option<Vec<Span>> {
     let members = &context.view.members;
     let ids = (1..members.next_id().0).rev().map(NodeId).filter(|node| members.has_removed(*node));

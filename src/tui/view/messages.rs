@@ -1,7 +1,5 @@
-//! Messages between nodes as arrows: a column for each node, a row for each message, the newest first.
-//!
-//! Kept true: a message that a fault kept from arriving does not reach its receiver's column.
-//! Not here: messages that move (`picture/`), who remembers them (`transport/sent.rs`).
+//! The Messages page, a sequence diagram with a column per node and a row per message, newest
+//! first.
 
 use super::widgets::{Span, span};
 use crate::model::SentMessage;
@@ -12,15 +10,16 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::clock;
 
-/// Columns of the time, and of what a message says.
+/// The widths of the time column and the description column.
 const TIME: usize = 11;
 const WORDS: usize = 26;
-/// Columns from one node to the next, at least and at most.
+/// The minimum and maximum distance between two node columns.
 const STEP: (usize, usize) = (4, 10);
-/// Rows, at most.
+/// The maximum number of messages listed.
 const ROWS_MAX: usize = 400;
 
-/// The columns of a row between the first node and the last, each with a sign.
+/// Renders one row of the sequence diagram. `ends` holds the sender, the receiver and whether the
+/// message arrives.
 fn row(nodes: usize, step: usize, ends: Option<(usize, usize, bool)>, glyphs: &Glyphs) -> String {
     let mut cells = vec![" "; (nodes.max(1) - 1) * step + 1];
     for place in (0..nodes).map(|node| node * step) {
@@ -29,7 +28,7 @@ fn row(nodes: usize, step: usize, ends: Option<(usize, usize, bool)>, glyphs: &G
     if let Some((from, to, arrives)) = ends {
         let (from, to) = (from * step, to * step);
         let (low, high) = (from.min(to), from.max(to));
-        // One that is lost gets half-way.
+        // The arrow of a lost message ends halfway.
         let middle = usize::midpoint(low, high);
         let (low, high) = if arrives {
             (low, high)

@@ -1,8 +1,7 @@
-//! The picture: one file a panel, all drawn from the state into a buffer.
+//! Draws the state into a buffer by composing the panels.
 //!
-//! Kept true: a view reads no clock and changes nothing; it draws what the cluster reported; `–` stands for what is not
-//! known; a state is told by a word or a sign, never by colour alone; no size makes it panic.
-//! Not here: where panels are (`layout.rs`), colours (`theme/`).
+//! Drawing reads no clock, changes no state, and must not panic at any size. Unknown values appear
+//! as `–`. States differ by text or symbol, never by color alone.
 
 mod clients;
 mod comparison;
@@ -60,7 +59,7 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         return;
     }
     match super::state::shown(state).filter(|_| areas.class == Class::Full) {
-        // Above the keys there is a row for messages.
+        // Leave the last two rows for the notice line and the key hints.
         Some(show) => stage::draw(state, show, theme, Rect { height: area.height - 2, ..area }, buf),
         None => draw_panels(state, theme, &areas, buf),
     }
@@ -82,7 +81,8 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
 }
 
-/// Draws only the header anew, over the last frame; the whole screen where that has no such header.
+/// Redraws only the header on top of the last frame. Falls back to a full redraw if that frame
+/// cannot be reused.
 pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
     let areas = layout::areas(buf.area.width, buf.area.height, state);
     if last.area != buf.area || areas.class == Class::Line || state.stage.is_some() {
@@ -95,7 +95,7 @@ pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer
     header::draw(state, theme, &areas, buf);
 }
 
-/// The dashboard itself.
+/// Draws the panels of the main screen.
 fn draw_panels(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     header::draw(state, theme, areas, buf);
     picture::draw(state, theme, areas, buf);

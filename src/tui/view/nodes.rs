@@ -1,7 +1,7 @@
-//! The table of nodes: one row each, as many columns as there is room for.
+//! The node table, with its selection, filter and sort order.
 //!
-//! Kept true: a node that does not run shows what it reported last, dimmed, and no timer or rate; so does one of which
-//! nothing is heard, and nothing that was never heard is drawn as a number.
+//! A stopped or unreachable node shows its last report dimmed, without timers or rates. A value
+//! that was never reported is not drawn as a number.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -23,14 +23,14 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::{layout, order};
 use crate::util::units::{age, counted, duration, percent, rate, seconds, short_count, size};
 
-/// What all rows need.
+/// The state, theme and derived cluster data that panels need for drawing nodes.
 pub(super) struct Context<'a> {
     pub(super) state: &'a State,
     pub(super) view: &'a ClusterView,
     pub(super) theme: &'a Theme,
     pub(super) glyphs: &'static Glyphs,
     pub(super) leader: Option<&'a NodeView>,
-    /// The sides of a partition; one where there is none.
+    /// The sides of the current partition. A connected cluster has a single group.
     groups: Vec<Vec<NodeId>>,
 }
 
@@ -51,12 +51,12 @@ impl<'a> Context<'a> {
         span(self.glyphs.unknown, self.theme.style(Slot::Unknown))
     }
 
-    /// The side of a partition that a node is on; `None` without a partition.
+    /// Returns the index of the node's side of the partition, or `None` if there is no partition.
     pub(super) fn group(&self, node: NodeId) -> Option<usize> {
         self.groups.iter().position(|group| group.contains(&node)).filter(|_| self.groups.len() > 1)
     }
 
-    /// Whether that side is the majority or a minority.
+    /// Returns a label that says whether the node is on the majority or a minority side.
     pub(super) fn side(&self, node: NodeId) -> Option<Span> {
         let group = &self.groups[self.group(node)?];
         let is_majority = self.view.members.is_majority(|voter| group.contains(&voter));
@@ -64,13 +64,14 @@ impl<'a> Context<'a> {
         Some(span(word, self.theme.style(slot)))
     }
 
-    /// Scenes do not show the selection until the speaker uses it.
+    /// Returns whether to highlight `node`. A presentation hides the selection until the speaker
+    /// selects a node.
     pub(super) fn is_selected(&self, node: &NodeView) -> bool {
         self.state.selected == node.id
             && self.state.stage.as_ref().is_none_or(|stage| !stage.is_active || stage.shows_selection)
     }
 
-    /// In which of the two majorities a node counts while voters change.
+    /// Returns which voter sets of a joint configuration contain `node`.
     pub(super) fn votes_in(&self, node: NodeId) -> Option<&'static str> {
         let members = Some(&self.view.members).filter(|members| members.is_joint())?;
         match (members.outgoing().contains(&node), members.voters().contains(&node)) {
@@ -81,17 +82,18 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// What the leader knows of a node.
+    /// Returns the leader's replication progress for `node`.
     pub(super) fn peer(&self, node: &NodeView) -> Option<&'a FollowerProgress> {
         self.leader?.follower(node.id)
     }
 
-    /// The sign and the word for what a node is, and how they are drawn.
+    /// Returns the symbol and name of a node's role or run state, with its style.
     pub(super) fn role(&self, node: &NodeView, short: bool) -> (String, Style) {
         let glyph = self.glyphs.node(node);
         let stale = self.leader.is_some_and(|leader| leader.term > node.term);
         let (word, slot) = match (&node.run_state, node.role) {
-            // The crash is dated in real time, and the clock in the header may run at another pace.
+            // Omit the downtime, because it is in real time and the cluster's clock may run at
+            // another pace.
             (RunState::Crashed { .. }, _) if self.view.session.hosting != Hosting::Attached => ("DOWN", Slot::Down),
             (RunState::Crashed { at_us }, _) => {
                 let since = seconds(self.state.real_us().saturating_sub(*at_us));
@@ -131,26 +133,27 @@ impl<'a> Context<'a> {
         (format!("{glyph} {word}"), self.theme.style(slot))
     }
 
-    /// How much of the log a learner has that does not have all of it, in percent.
+    /// Returns the percentage of the log that a learner has, or `None` once it has caught up.
     fn caught_up(&self, node: &NodeView) -> Option<u64> {
         let (peer, last) = (self.peer(node)?, self.leader?.last?.index);
         Some(percent(peer.match_index?.0, last.0)).filter(|has| *has < 100)
     }
 
-    /// A value that a node reported, dimmed where it is old.
+    /// Formats a reported value, dimmed if the node's report is out of date.
     fn value(&self, node: &NodeView, value: Option<impl ToString>) -> Vec<Span> {
         let slot = if self.is_fresh(node) { Slot::Text } else { Slot::Muted };
         vec![value.map_or_else(|| self.unknown(), |value| span(value.to_string(), self.theme.style(slot)))]
     }
 
-    /// An index of a follower, no further than its leader had come when that reported: what is shown is one moment.
+    /// Caps a follower's index at its leader's, so that reports from different times look
+    /// consistent.
     fn by_now(&self, node: &NodeView, own: Option<Index>, of: fn(&NodeView) -> Option<Index>) -> Option<Index> {
         let leader = self.view.leader().filter(|leader| node.leader == Some(leader.id) && node.term == leader.term);
         let most = leader.filter(|leader| leader.id != node.id && self.is_fresh(leader)).and_then(of);
         own.map(|own| most.map_or(own, |most| own.min(most)))
     }
 
-    /// Whether what is shown of it is how it is now.
+    /// Returns whether the node is running and its report is recent.
     pub(super) fn is_fresh(&self, node: &NodeView) -> bool {
         node.is_running() && self.state.stale_us(node).is_none()
     }
@@ -158,9 +161,10 @@ impl<'a> Context<'a> {
 
 type Cell = fn(&Context<'_>, &NodeView) -> Vec<Span>;
 
-/// A column: heading, columns it takes, how long it is kept when there is no room.
+/// A column of the node table. Columns with the lowest `keep` are dropped first when space is
+/// short.
 struct Column {
-    /// Its name in `--columns`.
+    /// The column's name in `--columns`.
     name: &'static str,
     head: &'static str,
     width: u16,
@@ -170,21 +174,22 @@ struct Column {
     cell: Cell,
 }
 
-/// How long the columns are kept that show a partition or a change of voters: also when others were chosen.
+/// The priority of the partition and joint-configuration columns, which are shown even if
+/// `--columns` omits them.
 const ALWAYS: u8 = u8::MAX;
 
-/// A column of numbers.
+/// Creates a right-aligned numeric column.
 fn number(head: &'static str, keep: u8, digits: u16, cell: Cell) -> Column {
     Column { name: head, head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
 }
 
-/// A column of words.
+/// Creates a left-aligned text column.
 const fn words(head: &'static str, width: u16, keep: u8, cell: Cell) -> Column {
     Column { name: head, head, width, keep, to_right: false, indent: 0, cell }
 }
 
 impl Column {
-    /// The same column with a name in `--columns` that differs from its heading.
+    /// Returns the same column with a name in `--columns` that differs from its heading.
     const fn named(self, name: &'static str) -> Self {
         Self { name, ..self }
     }
@@ -197,7 +202,7 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
         |value: fn(&NodeView) -> Option<u64>| nodes.iter().filter_map(value).map(layout::digits).max().unwrap_or(1);
     let index = layout::digits(layout::log_end(context.state));
     let name = layout::name_width(context.state);
-    // While voters change, each decision needs a majority of those before and one of those after.
+    // In a joint configuration, each decision needs a majority of both the old and the new voters.
     let votes = words("votes", 6, ALWAYS, |c, n| {
         vec![c.votes_in(n.id).map_or_else(|| c.unknown(), |word| span(word, c.theme.style(Slot::Info)))]
     });
@@ -248,14 +253,15 @@ fn all_columns(context: &Context<'_>) -> Vec<Column> {
     all
 }
 
-/// The columns of the first screen.
+/// The columns that the default layout always shows.
 const MAIN: [&str; 6] = ["term", "log", "commit", "apply", "sent", "received"];
 
 /// Columns that stay empty for polled members.
 const STREAMED_ONLY: [&str; 10] =
     ["first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
 
-/// What polled members show in their place. Their traffic is counted in bytes, not in messages.
+/// Returns the columns specific to polled members, whose traffic is counted in bytes instead of
+/// messages.
 fn polled_columns() -> [Column; 4] {
     fn total(node: &NodeView, bytes: fn(&LinkTraffic) -> u64) -> Option<String> {
         node.vitals.traffic.iter().map(bytes).reduce(u64::saturating_add).map(size)
@@ -274,21 +280,21 @@ fn polled_columns() -> [Column; 4] {
     ]
 }
 
-/// The columns for which there is room, spread over it.
+/// Selects the columns that fit in `room`, and distributes the spare width among them.
 fn columns(context: &Context<'_>, room: u16, is_joined: bool) -> Vec<Column> {
     let mut all = all_columns(context);
     let chosen = &context.state.columns;
     if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN.contains(&column.name));
     } else if chosen.is_empty() && context.state.is_layout_automatic && context.view.pace.is_slow() {
-        // Without the picture, a demo's table also shows what the cards would.
+        // Without the diagram, a demo's table also shows what the cards would.
         all.retain(|column| MAIN.contains(&column.name) || column.keep == ALWAYS || column.name == "timer");
     }
     if !chosen.is_empty() {
         let place = |column: &Column| chosen.iter().position(|name| name == column.name);
         all.retain(|column| column.keep == ALWAYS || place(column).is_some());
         all.sort_by_key(place);
-        // The last ones go first where there is no room.
+        // Drop the last chosen columns first when space is short.
         all.iter_mut().rev().zip(0..).for_each(|(column, keep)| column.keep = keep);
     }
     let used = |all: &[Column]| all.iter().map(|column| column.width + 1).fold(0, u16::saturating_add);
@@ -296,14 +302,14 @@ fn columns(context: &Context<'_>, room: u16, is_joined: bool) -> Vec<Column> {
         let least = (0..all.len()).min_by_key(|at| all[*at].keep).unwrap_or(0);
         all.remove(least);
     }
-    // What is left over makes the timer longer, so that it can be read from afar, then spreads the columns.
+    // Spare width first lengthens the timer bar for legibility, and then widens the other columns.
     let mut spare = room.saturating_sub(used(&all));
     if let Some(timer) = all.iter_mut().find(|column| column.name == "timer") {
         let more = spare.min(18);
         timer.width += more;
         spare -= more;
     }
-    // A column that begins at its left needs distance from one that ends at its right.
+    // A left-aligned column needs extra space after a right-aligned one.
     for at in 1..all.len() {
         if spare > 0 && !all[at].to_right && all[at - 1].to_right {
             all[at].indent = 1;
@@ -320,7 +326,7 @@ fn columns(context: &Context<'_>, room: u16, is_joined: bool) -> Vec<Column> {
     all
 }
 
-/// How old the last report is.
+/// Formats the age of the node's last report.
 fn age_of(context: &Context<'_>, node: &NodeView) -> Vec<Span> {
     let Some(us) = context.state.age_us(node) else { return vec![context.unknown()] };
     let slot = if us >= STALE_US { Slot::Warn } else { Slot::Muted };
@@ -353,7 +359,7 @@ fn feed(context: &Context<'_>, node: &NodeView) -> Vec<Span> {
     vec![span(text, context.theme.style(slot))]
 }
 
-/// The election timer as a bar; or the votes of a candidate.
+/// Formats a follower's election timer as a bar, or a candidate's vote count.
 fn timer(context: &Context<'_>, node: &NodeView) -> Vec<Span> {
     timer_of(context, node, 8)
 }
@@ -366,7 +372,7 @@ pub(super) fn timer_of(context: &Context<'_>, node: &NodeView, columns: u16) -> 
     }
     match status.role {
         Role::Candidate | Role::PreCandidate => {
-            // Of two majorities, the one that lacks the most.
+            // In a joint configuration, show the voter set that is furthest from a majority.
             let voters = context.view.members.weakest(|voter| status.votes.contains(&voter));
             let votes = voters.iter().filter(|voter| status.votes.contains(voter)).count();
             let (have, needed) = (counted(votes, "vote", "votes"), voters.len() / 2 + 1);
@@ -384,7 +390,7 @@ pub(super) fn timer_of(context: &Context<'_>, node: &NodeView, columns: u16) -> 
     }
 }
 
-/// How much of the election timeout has passed.
+/// Returns a bar that shows the elapsed part of the election timeout.
 fn election_timer(context: &Context<'_>, status: &Status, columns: u16) -> Vec<Span> {
     let theme = context.theme;
     let times = format!(" {}/{}ms", status.election_elapsed * 10, status.election_timeout * 10);

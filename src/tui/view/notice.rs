@@ -1,4 +1,4 @@
-//! The line above the keys: a short message, or else what is wrong and what to try next.
+//! The notice line above the key hints, which shows a toast, or else current problems and a tip.
 
 use ratatui::buffer::Buffer;
 
@@ -19,7 +19,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     if let Some(toast) = &state.toast {
         pen.put(&toast.text, tone(theme, toast.tone));
     } else if state::shown(state).is_some() {
-        // A scene has its own words.
+        // A presentation shows its own text instead of notices.
     } else if let Some(asked) = state.asked.last().filter(|_| areas.events.is_empty()) {
         pen.put(&format!("waiting: {} {}", asked.line, Glyphs::of(state.ascii).ellipsis), theme.style(Slot::Info));
     } else if areas.verdict.is_empty() {
@@ -41,7 +41,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
 }
 
-/// The state of the cluster's other groups, and the engine's warnings.
+/// Returns the state of the cluster's other groups, and the engine's warnings.
 fn about_engine(state: &State) -> Vec<(String, Slot)> {
     let groups = state.groups.as_ref().map(|groups| {
         let is_well = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
@@ -54,7 +54,8 @@ fn about_engine(state: &State) -> Vec<(String, Slot)> {
     groups.into_iter().chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Warn))).collect()
 }
 
-/// The next thing to try. There is none while writes do not work, or after the user has tried everything.
+/// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried
+/// everything.
 fn tip(state: &State, view: &ClusterView) -> Option<String> {
     let key = |action| state.keymap.key_of(action);
     if state.view.stopped {

@@ -1,4 +1,5 @@
-//! The partition editor: each node in the column of its group, and what each group could do by itself.
+//! The partition editor: each node in the column of its group, and what each group could do by
+//! itself.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -16,7 +17,6 @@ use crate::tui::{command, layout};
 
 const LETTERS: [&str; GROUPS] = ["A", "B", "C", "D", "E", "F"];
 
-/// The editor, over everything else.
 pub(super) fn draw(state: &State, draft: &Draft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = Context::new(state, theme);
     let EditorLayout { place, label, first, rows } = EditorLayout::new(draft, area, layout::name_width(state));

@@ -1,7 +1,6 @@
-//! The board: a line for each rule of Raft, whether it holds, and the evidence where it was broken.
+//! The Safety page, which lists Raft's safety properties with the evidence for any violation.
 //!
-//! Kept true: a rule that cannot be judged now is `unknown`, never `ok`.
-//! Not here: the rules (`check/live.rs`).
+//! A property that cannot be checked is shown as `unknown`, never as `ok`.
 
 use super::widgets::{Span, span, wrap};
 use crate::model::{SafetyVerdict, SafetyView};
@@ -10,14 +9,14 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{checks, clock, counted, grouped};
 
-/// Columns of the widest board.
+/// The maximum width of the page.
 pub(super) const COLUMNS: u16 = 116;
-/// Columns of a rule's name.
+/// The width of the name column.
 const NAME: usize = 28;
-/// Columns of a verdict, before what the rule says.
+/// The width of the verdict column.
 const VERDICT: usize = 28;
 
-/// How a verdict stands out.
+/// Returns the style slot for a verdict.
 pub(super) const fn slot(verdict: &SafetyVerdict) -> Slot {
     match verdict {
         SafetyVerdict::Ok => Slot::Ok,
@@ -26,7 +25,7 @@ pub(super) const fn slot(verdict: &SafetyVerdict) -> Slot {
     }
 }
 
-/// The word of the header.
+/// Returns the safety summary for the header, and its style slot.
 pub(super) fn word(safety: &SafetyView) -> (&'static str, Slot) {
     let verdict = safety.verdict();
     let word = match verdict {
@@ -37,7 +36,7 @@ pub(super) fn word(safety: &SafetyView) -> (&'static str, Slot) {
     (word, slot(&verdict))
 }
 
-/// The whole board in so many columns.
+/// Returns the lines of the Safety page for the given width.
 pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let safety = &state.view.safety;
     let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
@@ -54,7 +53,7 @@ pub(super) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         };
         let style = theme.style(slot(&line.verdict));
         let mut spans = vec![span(format!("{:<NAME$}", line.rule.name()), text)];
-        // What it says gives way to what is missing.
+        // Omit the rule's description if the verdict needs the space.
         if has_room && verdict.chars().count() < VERDICT {
             let gap = " ".repeat(VERDICT - verdict.chars().count());
             spans.extend([span(verdict, style), span(gap, text), span(line.rule.description(), muted)]);

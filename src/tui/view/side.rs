@@ -1,4 +1,4 @@
-//! Clients, load and faults, where the screen is wide.
+//! The side panels for clients, load and faults, shown on wide screens.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -14,10 +14,10 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{clock, duration, rate, size};
 
-/// Rows of the clients' panel with its frame.
+/// The height of the clients panel, including its frame.
 const CLIENTS: u16 = 10;
 
-/// Clients above, faults below.
+/// Draws the clients panel and the faults panel.
 pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
@@ -25,7 +25,7 @@ pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if !state.capabilities.clients.is_yes() && state.view.is_polled() {
         return draw_lines(state, theme, &title(state, "Cluster"), &faults(state, theme, area.height), area, buf);
     }
-    // In a low panel what was done to the cluster comes before what clients saw.
+    // In a short area, show the load and the faults instead of the client statistics.
     if area.height < CLIENTS + 4 {
         let mut lines = vec![load(state, theme)];
         lines.extend(faults(state, theme, area.height.saturating_sub(3)));
@@ -121,19 +121,19 @@ pub(super) fn clients(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
     lines
 }
 
-/// What is wrong: faults with when they end and, if that is wanted, what they do; nodes that stand still; alarms.
+/// Lists active faults, stopped nodes and alarms. `with_meaning` adds a description of each fault.
 pub(super) fn trouble(state: &State, theme: &Theme, with_meaning: bool) -> Vec<Vec<Span>> {
     let (muted, warn, bad) = (theme.style(Slot::Muted), theme.style(Slot::Warn), theme.style(Slot::Bad));
     let mut lines: Vec<Vec<Span>> = Vec::new();
     for fault in &state.view.faults {
         let mut line = vec![span(format!("#{} ", fault.number), muted), span(fault_words(state, fault), warn)];
-        // What is left says more than when it began.
+        // Show the start time only for faults without a countdown.
         if fault.left_us.is_none() {
             line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
         }
         lines.push(line);
         if let Some((_, what)) = command::usage(state.grammar, &fault.text).filter(|_| with_meaning) {
-            // What follows a colon is an example.
+            // Drop the example that follows the description.
             let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
             lines.push(vec![span(format!("   {what}"), muted)]);
         }
@@ -151,7 +151,8 @@ pub(super) fn trouble(state: &State, theme: &Theme, with_meaning: bool) -> Vec<V
     lines
 }
 
-/// The same in a panel of so many rows, in which all faults come before what they do.
+/// Returns the lines of the faults panel. Fault descriptions are omitted if they do not fit in
+/// `rows`.
 pub(super) fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let mut lines = trouble(state, theme, true);
@@ -186,7 +187,7 @@ pub(super) fn faults(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> 
     lines
 }
 
-/// The title of a panel, with how much is wrong.
+/// Returns a panel title followed by the number of problems, if any.
 fn title(state: &State, word: &str) -> String {
     let count = state.view.faults.len() + command::standing_still(&state.view).len() + state.view.alarms.len();
     if count == 0 { word.to_owned() } else { format!("{word} {count}") }

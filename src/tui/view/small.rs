@@ -10,7 +10,7 @@ use crate::model::{Hosting, SessionMode};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 
-/// The longest form of the status that fits.
+/// Draws the longest one-line status that fits, for terminals that are too small for panes.
 pub(super) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let view = &state.view;
     let leaders = view.self_declared_leaders();

@@ -1,7 +1,7 @@
-//! The stage: few and large words, and the picture of the cluster.
+//! The stage: few and large words, and the diagram of the cluster.
 //!
-//! Kept true: parts keep their places from step to step.
-//! Not here: what is said (`drill/scene/`), the picture (`picture/`), the log (`log.rs`).
+//! Kept true: parts keep their places from step to step. Not here: what is said (`drill/scene/`),
+//! the diagram (`diagram/`), the log (`log.rs`).
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -16,13 +16,13 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::or_dash;
 
-/// Rows from which on there is room for larger letters.
+/// The minimum height for the larger headline.
 const TALL: u16 = 36;
-/// Rows of a picture in which messages can be followed.
+/// The minimum diagram height at which messages are easy to follow.
 const RING: u16 = 14;
-/// Rows for what is said, unless it needs more.
+/// The minimum height of the narration.
 const WORDS: u16 = 4;
-/// Columns that the largest headline takes in the largest letters.
+/// The width of the longest headline in the largest letters.
 const WIDE: u16 = 150;
 
 pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -37,7 +37,7 @@ pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     };
     draw_title(state, show, theme, take(1), buf);
     take(u16::from(is_tall));
-    // On a small screen, the picture and the logs need these rows.
+    // On a small screen, a scene that shows logs has no space for the headline.
     if is_tall || show.scenes.get(show.scene).is_none_or(|scene| !scene.shows_logs) {
         draw_headline(state, theme, take(dots.rows()), dots, buf);
     }
@@ -60,7 +60,7 @@ pub(super) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     log::draw(state, theme, &areas, buf);
 }
 
-/// How many of the `left` rows the logs get. The picture has the others.
+/// Returns how many of the `left` rows the logs get. The diagram has the others.
 fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
     let frame = 1 + u16::from(layout::areas(state.width, state.height, state).boxed);
     let rows = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
@@ -68,7 +68,7 @@ fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
     if is_about_logs || left.saturating_sub(rows) > RING { rows.min(left.saturating_sub(frame + 2)) } else { 0 }
 }
 
-/// The largest letters in which a headline fits the width of the screen.
+/// Returns the largest letters in which a headline fits the width of the screen.
 pub(super) const fn largest_dots(state: &State) -> Dots {
     if state.width >= WIDE && !state.ascii { Dots::Double } else { Dots::of(state.ascii) }
 }
@@ -94,7 +94,7 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     pen.to(column).spans(&right);
 }
 
-/// Who leads, to be read from the last seat.
+/// Draws the leader and the term in large letters.
 pub(super) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Dots, buf: &mut Buffer) {
     let leaders = state.view.self_declared_leaders();
     let (text, slot) = match leaders[..] {
@@ -107,7 +107,7 @@ pub(super) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Dots
     }
 }
 
-/// What happens, what came of it, and what the audience is asked.
+/// Returns the step's narration, its result, and any question for the audience.
 fn words(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
     let view = &state.view;
     let (say, then) = show.sentences(view);
@@ -145,7 +145,7 @@ fn said(show: &Show, state: &State) -> Option<String> {
     choice(show, state, show.guess.said?)
 }
 
-/// The audience's guess, and the right answer if the guess was wrong.
+/// Returns the audience's guess, and the right answer if the guess was wrong.
 fn verdict(show: &Show, state: &State) -> Option<(String, Slot)> {
     let (said, right) = (said(show, state)?, choice(show, state, show.guess.right?)?);
     let glyphs = Glyphs::of(state.ascii);

@@ -1,11 +1,12 @@
-//! Fits statements into one line. They are shortened, and then left out, the least important first, before any is cut.
+//! Fits status items into one line. Items are shortened and then dropped, lowest priority first,
+//! before any text is truncated.
 
 use super::widgets::{Pen, Span, spans_width};
 
-/// Columns between two statements.
+/// The space between two status items.
 const GAP: u16 = 3;
 
-/// A statement, with a shorter form, and how long it is kept when there is no room.
+/// An item of a status line, with a long form, a short form and a priority.
 #[derive(Clone)]
 pub(super) struct Statement {
     pub(super) keep: u8,
@@ -17,10 +18,10 @@ pub(super) fn say(keep: u8, long: Vec<Span>) -> Statement {
     Statement { keep, short: long.clone(), long }
 }
 
-/// A statement of this importance gets its long form back if leaving others out has made room.
+/// Items with this priority regain their long form if dropping other items has freed enough space.
 pub(super) const GROWS: u8 = 9;
 
-/// Chooses what fits: long forms, then short ones, then fewer statements.
+/// Fits the items into `room` by first shortening and then dropping them.
 fn choose(statements: Vec<Statement>, room: u16, gap: u16) -> Vec<Vec<Span>> {
     let mut full: Vec<Vec<Span>> = statements.iter().map(|one| one.long.clone()).collect();
     let mut statements = statements;
@@ -37,7 +38,7 @@ fn choose(statements: Vec<Statement>, room: u16, gap: u16) -> Vec<Vec<Span>> {
             statements.remove(least);
             full.remove(least);
         } else {
-            // A cause is worth showing even if it is cut.
+            // Keep the cause of a problem, even if its text must be truncated.
             break;
         }
     }
@@ -50,7 +51,7 @@ fn choose(statements: Vec<Statement>, room: u16, gap: u16) -> Vec<Vec<Span>> {
     statements.into_iter().map(|one| one.long).collect()
 }
 
-/// Writes as many of the statements as fit in the rest of the pen's line.
+/// Writes as many status items as fit in the rest of the line.
 pub(super) fn write(pen: &mut Pen<'_>, statements: Vec<Statement>) {
     let mut chosen = choose(statements, pen.left(), GAP - 1);
     chosen.retain(|spans| !spans.is_empty());

@@ -1,7 +1,9 @@
-//! The timeline: how the cluster got where it is, in lanes over one axis of time, and what happened at the moment that is looked at.
+//! The timeline: how the cluster got where it is, in lanes over one axis of time, and what happened
+//! at the moment that is looked at.
 //!
-//! Kept true: what no console saw is left empty, not filled in; each lane is told by words and signs, never by colour alone.
-//! Not here: who remembers it (`insight/moments.rs`), which part is shown (`tui/timeline.rs`).
+//! Kept true: what no console saw is left empty, not filled in; each lane is told by words and
+//! signs, never by color alone. Not here: who remembers it (`insight/moments.rs`), which part is
+//! shown (`tui/timeline.rs`).
 
 use std::time::Duration;
 
@@ -20,26 +22,26 @@ use crate::tui::timeline::{SPANS, Timeline, happened_us};
 use crate::util::text::utc;
 use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
 
-/// Columns of a lane's name.
+/// The width of a lane's label.
 const LABEL: u16 = 9;
-/// Columns from which an outage is split into its parts.
+/// The minimum width for showing the phases of an outage.
 const SPLIT: u16 = 100;
-/// Rows of the axis and of the lanes that are always there.
+/// The combined height of the axis and the fixed lanes.
 const LANES: u16 = 8;
-/// Most rows of faults.
+/// The maximum height of the faults lane.
 const FAULT_ROWS: u16 = 4;
 
-/// A stretch of a lane that is the same from one column to another.
+/// A run of columns with the same value in a lane.
 #[derive(Clone, PartialEq)]
 struct Stretch {
-    /// Written where it begins, if it fits.
+    /// The label drawn at the start of the run, if it fits.
     word: String,
-    /// Fills it, and stands for it where the word does not fit.
+    /// The symbol that fills the rest of the run.
     sign: &'static str,
     slot: Slot,
 }
 
-/// What is known of the time that one column stands for.
+/// The cluster's state during the period of one column.
 #[derive(Clone, Default)]
 struct Cell {
     moment: Option<PastMoment>,
@@ -47,23 +49,23 @@ struct Cell {
     leader: Option<NodeId>,
 }
 
-/// A text at its place in the time.
+/// A label attached to a point or period in time.
 struct Note {
     from_us: i64,
-    /// `None`: it goes on.
+    /// The end time, or `None` if the period is ongoing.
     to_us: Option<i64>,
     text: String,
     slot: Slot,
 }
 
-/// A note at its place in a lane: from which column of which row on.
+/// A note with its row and starting column in a lane.
 struct Placed {
     row: u16,
     begins: u16,
     parts: [(String, Slot); 2],
 }
 
-/// All that lanes are drawn with.
+/// The time scale and styles shared by all lanes.
 struct Lanes<'a> {
     state: &'a State,
     theme: &'a Theme,
@@ -73,7 +75,6 @@ struct Lanes<'a> {
     columns: u16,
 }
 
-/// The timeline, over everything between verdict and keys.
 pub(super) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect, buf: &mut Buffer) {
     blank(theme, area, buf);
     let muted = theme.style(Slot::Muted);
@@ -121,14 +122,14 @@ pub(super) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
 }
 
 impl Lanes<'_> {
-    /// The column of a moment; `None` where it is not shown.
+    /// Returns the column for a time, or `None` if the time is out of view.
     fn column(&self, at_us: i64) -> Option<u16> {
         let span_us = (self.to_us - self.from_us).max(1);
         let into_us = at_us.checked_sub(self.from_us).filter(|us| (0..span_us).contains(us))?;
         u16::try_from(i128::from(into_us) * i128::from(self.columns) / i128::from(span_us)).ok()
     }
 
-    /// The columns from one moment to another, both included, as far as they are shown.
+    /// Returns the first and last visible column of a period.
     fn range(&self, from_us: i64, to_us: i64) -> Option<(u16, u16)> {
         if to_us < self.from_us || from_us >= self.to_us {
             return None;
@@ -137,7 +138,7 @@ impl Lanes<'_> {
         Some((first, self.column(to_us.clamp(from_us.max(self.from_us), self.to_us - 1))?))
     }
 
-    /// What is known of each column.
+    /// Returns the cluster's state for each column.
     fn cells(&self) -> Vec<Cell> {
         let past = &self.state.view.past;
         let mut cells = vec![Cell::default(); usize::from(self.columns)];
@@ -145,7 +146,7 @@ impl Lanes<'_> {
         let mut moments = past.moments.iter().chain(&past.now).peekable();
         while let Some(moment) = moments.next() {
             let next_us = moments.peek().map_or(self.state.view.now_us + 1, |next| next.at_us);
-            // Where nobody looked, nothing is known.
+            // A sample covers at most three seconds, so unobserved periods stay blank.
             let end_us = next_us.min(moment.at_us + 3_000_000).cast_signed() - 1;
             let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
@@ -157,7 +158,7 @@ impl Lanes<'_> {
         cells
     }
 
-    /// Terms and leaders before this session, as the nodes' journals say.
+    /// Fills in the terms and leaders from before this session, using the nodes' journals.
     fn before(&self, cells: &mut [Cell]) {
         let (mut term, mut leader) = (None, None);
         let mut events = self.state.view.past.before.events.iter().peekable();
@@ -206,7 +207,7 @@ impl Lanes<'_> {
         Some(Stretch { word: word.into(), sign, slot })
     }
 
-    /// A lane of stretches, each with its word where it begins.
+    /// Draws a lane as runs of equal values, each starting with its label.
     fn stretches(&self, cells: impl Iterator<Item = Option<Stretch>>, area: Rect, buf: &mut Buffer) {
         let mut runs: Vec<(Option<Stretch>, usize)> = Vec::new();
         for cell in cells {
@@ -223,14 +224,14 @@ impl Lanes<'_> {
                 continue;
             };
             let used = usize::from(width(&word));
-            // A space parts it from the next.
+            // A space separates each run from the next.
             let gap = if at == last { sign } else { " " };
             let text = if used < count { word + &sign.repeat(count - used - 1) + gap } else { sign.repeat(count) };
             pen.put(&text, self.theme.style(slot));
         }
     }
 
-    /// A lane of bars, as high as the highest that is shown, which stands in front of them.
+    /// Draws a lane as a bar chart, scaled to the largest visible value.
     fn levels(&self, cells: &[Cell], value: impl Fn(&Cell) -> Option<f64>, area: Rect, buf: &mut Buffer) {
         let most = cells.iter().filter_map(&value).fold(0.0, f64::max);
         let mut pen = Pen::new(buf, area, 0, self.state);
@@ -244,7 +245,8 @@ impl Lanes<'_> {
         }
     }
 
-    /// Texts where they belong, those that overlap below each other as far as there are rows.
+    /// Positions notes in a lane. Overlapping notes are stacked in up to `rows` rows, and the rest
+    /// are omitted.
     fn placed(&self, notes: &[Note], rows: u16) -> Vec<Placed> {
         let mut ends = vec![0; usize::from(rows)];
         let mut placed = Vec::new();
@@ -261,7 +263,7 @@ impl Lanes<'_> {
                 }
                 _ => (format!("[{}]", sign.repeat(usize::from(long - 2))), text),
             };
-            // At the right end the text stands before its place in time.
+            // Near the right edge, put the text to the left of its marker.
             let is_before = first + width(&extent) + width(&text) > self.columns && first > width(&text);
             let begins = if is_before { first - width(&text) } else { first };
             let Some(row) = ends.iter().position(|end| *end <= begins) else { continue };
@@ -283,7 +285,7 @@ impl Lanes<'_> {
         }
     }
 
-    /// Faults, and nodes that did not run.
+    /// Returns notes for faults and for crashed or halted nodes.
     fn faults(&self) -> Vec<Note> {
         let past = &self.state.view.past;
         let earlier = past.before.events.iter().filter_map(|event| {
@@ -305,7 +307,7 @@ impl Lanes<'_> {
         earlier.chain(seen).collect()
     }
 
-    /// What was marked, and how long writes stopped.
+    /// Returns notes for the user's marks and for write outages.
     fn marks(&self) -> Vec<Note> {
         let marked = self.state.marks.iter().map(|(number, at_us)| Note {
             from_us: *at_us,
@@ -325,7 +327,7 @@ impl Lanes<'_> {
         notes
     }
 
-    /// How long ago each part is.
+    /// Draws the time axis, labeled relative to the present.
     fn axis(&self, room: Rect, buf: &mut Buffer) {
         let muted = self.theme.style(Slot::Muted);
         let now_us = self.state.view.now_us.cast_signed();
@@ -344,7 +346,7 @@ impl Lanes<'_> {
         }
     }
 
-    /// What is known of the moment that is looked at, and what had happened by then, newest first.
+    /// Draws the cluster's state at the cursor, and the events up to that time, newest first.
     fn moment(&self, at_us: i64, cell: Option<&Cell>, is_now: bool, area: Rect, buf: &mut Buffer) {
         let (muted, text) = (self.theme.style(Slot::Muted), self.theme.style(Slot::Text));
         let when = match u64::try_from(at_us) {

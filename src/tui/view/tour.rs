@@ -44,7 +44,8 @@ fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
     places.all().get(seat).map(|card| card.x + card.width / 3)
 }
 
-/// The explanation, the instruction, and the node to point at. Without a node, the arrow points at the logs.
+/// Returns the explanation, the instruction, and the node to point at. Without a node, the arrow
+/// points at the logs.
 fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
     let view = &state.view;
     let Some(leader) = view.leader() else {

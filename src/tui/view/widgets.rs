@@ -1,7 +1,4 @@
-//! What panels are drawn with: a pen for a line, frames, words for numbers.
-//!
-//! Kept true: nothing here writes outside the rectangle that it was given.
-//! Not here: panels.
+//! Measures, truncates and wraps text by terminal columns.
 
 use std::borrow::Cow;
 
@@ -18,35 +15,34 @@ use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 
-/// A line is cut between words if that leaves at most this many columns empty.
+/// Text is truncated at a word boundary if that wastes at most this many columns.
 const WORD_MAX: u16 = 12;
 
 /// Text in one style.
 pub(super) type Span = (Cow<'static, str>, Style);
 
-/// A span of text made for this frame.
 pub(super) fn span(text: impl Into<Cow<'static, str>>, style: Style) -> Span {
     (text.into(), style)
 }
 
-/// Columns that a text takes.
+/// Returns the display width of `text`.
 pub(super) fn width(text: &str) -> u16 {
-    // Most texts are ASCII, whose signs take a column each.
+    // Fast path: each ASCII character takes one column.
     let columns = if text.is_ascii() { text.len() } else { text.width() };
     u16::try_from(columns).unwrap_or(u16::MAX)
 }
 
-/// The text with blanks up to so many columns.
+/// Pads `text` with spaces to a width of `columns`.
 pub(super) fn padded(text: &str, columns: u16) -> String {
     format!("{text}{}", " ".repeat(usize::from(columns.saturating_sub(width(text)))))
 }
 
-/// Columns that spans take.
+/// Returns the total display width of `spans`.
 pub(super) fn spans_width(spans: &[Span]) -> u16 {
     spans.iter().map(|(text, _)| width(text)).fold(0, u16::saturating_add)
 }
 
-/// The text, cut with a sign that says so if it takes more columns.
+/// Truncates `text` to `columns`, ending it with an ellipsis.
 pub(super) fn cut<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
     if width(text) <= columns {
         return Cow::Borrowed(text);
@@ -68,7 +64,7 @@ pub(super) fn cut<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, s
     Cow::Owned(kept)
 }
 
-/// The text, cut between two words if it takes more columns.
+/// Truncates `text` to `columns`, at a word boundary if possible.
 pub(super) fn cut_at_word(text: &str, columns: u16, glyphs: &Glyphs) -> String {
     let cut = cut(text, columns, glyphs);
     match cut.strip_suffix(glyphs.ellipsis).and_then(|kept| kept.rsplit_once(' ')) {
@@ -77,7 +73,7 @@ pub(super) fn cut_at_word(text: &str, columns: u16, glyphs: &Glyphs) -> String {
     }
 }
 
-/// Text broken into lines at spaces.
+/// Wraps `text` into lines at spaces.
 pub(super) fn wrap(text: &str, columns: u16) -> Vec<String> {
     let columns = columns.max(8);
     let mut lines = vec![String::new()];
@@ -99,7 +95,7 @@ pub(super) fn wrap(text: &str, columns: u16) -> Vec<String> {
                 lines.push(String::new());
                 continue;
             }
-            // A word longer than a line is broken where it must be.
+            // Split a word that is longer than a line.
             let head: String = word.chars().take(usize::from(columns / 2)).collect();
             word = word.chars().skip(usize::from(columns / 2)).collect();
             if let Some(last) = lines.last_mut() {
@@ -111,13 +107,14 @@ pub(super) fn wrap(text: &str, columns: u16) -> Vec<String> {
     lines
 }
 
-/// So many cells of a row, which must be in the buffer. Faster than looking up each.
+/// Returns a run of cells in one row, which must lie within the buffer. This is faster than
+/// indexing each cell.
 fn cells(buf: &mut Buffer, x: u16, y: u16, columns: u16) -> &mut [Cell] {
     let first = if columns == 0 { 0 } else { buf.index_of(x, y) };
     &mut buf.content[first..first + usize::from(columns)]
 }
 
-/// Gives an area a style, row by row.
+/// Applies a style to every cell of `area`.
 pub(super) fn fill(buf: &mut Buffer, area: Rect, style: Style) {
     for row in area.intersection(buf.area).rows() {
         for cell in cells(buf, row.x, row.y, row.width) {
@@ -136,27 +133,28 @@ pub(super) struct Pen<'b> {
 }
 
 impl<'b> Pen<'b> {
-    /// A pen on a row of an area; one that writes nothing if there is no such row.
+    /// Creates a writer for one row of `area`. If the row is out of range, the writer discards all
+    /// text.
     pub(super) fn new(buf: &'b mut Buffer, area: Rect, row: u16, state: &State) -> Self {
         let area = area.intersection(buf.area);
         let right = if row < area.height { area.right() } else { area.x };
         Self { buf, glyphs: Glyphs::of(state.ascii), x: area.x, y: area.y.saturating_add(row), right }
     }
 
-    /// Columns that are left.
+    /// Returns the remaining width.
     pub(super) fn left(&self) -> u16 {
         self.right.saturating_sub(self.x)
     }
 
-    /// The column where the pen is.
+    /// Returns the current x coordinate.
     pub(super) fn column(&self) -> u16 {
         self.x
     }
 
-    /// Writes a text, cut at the end of the line.
+    /// Writes `text`, truncating it at the end of the line.
     pub(super) fn put(&mut self, text: &str, style: Style) -> &mut Self {
         let room = self.left();
-        // Most texts: their characters need not be looked up.
+        // Fast path: printable ASCII that fits needs no grapheme or width lookup.
         if text.len() <= usize::from(room) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             let columns = text.len() as u16;
             for (cell, at) in cells(self.buf, self.x, self.y, columns).iter_mut().zip(0..) {
@@ -175,7 +173,6 @@ impl<'b> Pen<'b> {
         self
     }
 
-    /// Writes spans one after the other.
     pub(super) fn spans(&mut self, spans: &[Span]) -> &mut Self {
         for (text, style) in spans {
             self.put(text, *style);
@@ -188,13 +185,13 @@ impl<'b> Pen<'b> {
         self
     }
 
-    /// Goes to a column, if it is ahead.
+    /// Advances to `column`, but never moves backward.
     pub(super) fn to(&mut self, column: u16) -> &mut Self {
         self.x = column.clamp(self.x, self.right.max(self.x));
         self
     }
 
-    /// Writes spans into a field of so many columns, to its left or right side.
+    /// Writes left-aligned spans into a field of fixed width.
     pub(super) fn field(&mut self, spans: &[Span], columns: u16, to_right: bool) -> &mut Self {
         let end = self.x.saturating_add(columns);
         let used = spans_width(spans);
@@ -209,18 +206,17 @@ impl<'b> Pen<'b> {
     }
 }
 
-/// What stands in the frame of a pane.
+/// The title and appearance of a pane's frame.
 pub(super) struct Frame<'a> {
     /// Title, at the left of the upper border.
     pub(super) title: &'a str,
-    /// To the right; left out if there is no room.
+    /// Text at the right of the top border, omitted if it does not fit.
     pub(super) note: &'a [Span],
-    /// Whether keys go to this pane.
     pub(super) focused: bool,
     pub(super) boxed: bool,
 }
 
-/// Draws a pane's frame and returns what is within.
+/// Draws a pane's frame and returns the inner area.
 pub(super) fn pane(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer, frame: &Frame<'_>) -> Rect {
     let area = area.intersection(buf.area);
     if area.is_empty() {
@@ -229,11 +225,11 @@ pub(super) fn pane(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer, f
     let glyphs = Glyphs::of(state.ascii);
     let style = theme.style(if frame.focused { Slot::BorderFocus } else { Slot::Border });
     let right = area.right() - 1;
-    // Without a box there is only a rule above.
+    // An unboxed pane has only a top border.
     let framed = if frame.boxed { area } else { Rect { height: 1, ..area } };
     border(framed, buf, glyphs, frame.focused, style);
     let plain = |buf: &mut Buffer, from: u16, columns: u16| {
-        // The line's own bold or dim must not show through.
+        // Keep the border's bold or dim modifier from affecting the title.
         for x in from..from.saturating_add(columns).min(right) {
             buf[(x, area.y)].modifier = Modifier::empty();
         }
@@ -257,7 +253,7 @@ pub(super) fn pane(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer, f
     layout::inner(area, frame.boxed)
 }
 
-/// Draws the border of an area, or a rule where it has only one row.
+/// Draws a border around `area`, or a horizontal line if the area is one row high.
 pub(super) fn border(area: Rect, buf: &mut Buffer, glyphs: &Glyphs, is_heavy: bool, style: Style) {
     let area = area.intersection(buf.area);
     if area.is_empty() {
@@ -286,10 +282,10 @@ pub(super) fn border(area: Rect, buf: &mut Buffer, glyphs: &Glyphs, is_heavy: bo
     }
 }
 
-/// Empties an area for something that lies over the rest.
+/// Clears `area` for a pop-up.
 pub(super) fn blank(theme: &Theme, area: Rect, buf: &mut Buffer) {
     let area = area.intersection(buf.area);
-    // A wide sign that the area cuts in half would lose its right half: it goes.
+    // Erase wide characters that the left edge would cut in half.
     if area.x > 0 {
         for y in area.y..area.bottom() {
             if width(buf[(area.x - 1, y)].symbol()) > 1 {
@@ -305,7 +301,6 @@ pub(super) fn blank(theme: &Theme, area: Rect, buf: &mut Buffer) {
     buf.set_style(area, theme.style(Slot::Background).patch(theme.style(Slot::Overlay)));
 }
 
-/// The style of a tone.
 pub(super) fn tone(theme: &Theme, tone: Tone) -> Style {
     theme.style(match tone {
         Tone::Plain => Slot::Text,

@@ -1,6 +1,4 @@
-//! The console over a cluster that runs elsewhere: what is not known, what may be done, what is asked first.
-//!
-//! `INSTA_UPDATE=always cargo test --test it pure::tui_attached` blesses the pictures.
+//! Tests of attached clusters: missing data, arming and confirmation dialogs.
 
 use insta::assert_snapshot;
 use raft_tui::engine::attach::CAPABILITIES;
@@ -38,7 +36,8 @@ fn operate() -> ClusterView {
     view
 }
 
-/// A console that is armed for a drill, with some keys pressed, past the time in which dialogs swallow.
+/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
+/// keys.
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);
@@ -187,7 +186,7 @@ fn watching_dims_what_changes_and_says_why() {
     assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reading is watching");
 }
 
-/// Whose time is up must still be able to clean up.
+/// A user whose arming has expired must still be able to heal faults.
 #[test]
 fn healing_needs_no_arming() {
     let mut screen = Screen::new(80, 24, views::attached());
@@ -244,7 +243,7 @@ fn only_what_the_console_may_is_offered_and_why_not_is_said() {
     let [Operation::Arm { access: Access::Operator, reason, .. }] = &screen.asked()[..] else { panic!("not asked") };
     assert_eq!(reason, "drill");
 
-    // What was offered when the dialog opened may have gone.
+    // An access level can become unavailable while the dialog is open.
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("A<right>game day");
     screen.view(view.clone());

@@ -1,4 +1,4 @@
-//! What a newcomer reads first: the header, the help and the tour's start. `processes/walkthroughs.rs` follows the tour to its end.
+//! Tests of what a newcomer sees first: the header, the help and the start of the tour.
 
 use raft_tui::model::{ClusterView, Hosting, RunState};
 

@@ -1,4 +1,4 @@
-//! Drills on the screen: picked, looked at, run, ended early, and their report.
+//! Tests of selecting, previewing, running and aborting drills.
 
 use raft_tui::drill::DrillVerdict;
 use raft_tui::drill::progress::DrillProgress;
@@ -23,7 +23,7 @@ fn wish(pauses: bool, confirmed: bool) -> DrillWish {
     DrillWish { name: "kill-leader", pauses, confirmed }
 }
 
-/// A drill whose fault is in force.
+/// Returns the progress of a drill with an active fault.
 fn progress() -> DrillProgress {
     let condition = |condition: &str, ruling, is_true, seen: &str| LiveCondition {
         condition: condition.into(),
@@ -58,7 +58,7 @@ fn end() -> DrillEnd {
     }
 }
 
-/// A console in each state that a drill leads to.
+/// Returns one dashboard for each stage of a drill.
 fn screens(width: u16, height: u16, view: &ClusterView) -> [(&'static str, Screen); 4] {
     let opened = |keys: &str| {
         let mut screen = Screen::new(width, height, view.clone()).story();
@@ -93,7 +93,7 @@ fn a_drill_is_looked_at_before_it_is_run_and_can_be_ended() {
     screen.keys("D");
     assert!(screen.shows(&["kill-leader", "a new leader is elected"]), "{}", screen.picture());
     screen.keys("<enter>");
-    // n3 leads.
+    // The drill targets n3, which is the leader.
     assert!(screen.shows(&["fault", "crash n3"]) && screen.shows(&["affects", "n3"]), "{}", screen.picture());
     assert!(screen.effects.is_empty() && screen.state.drill.is_none(), "nothing has begun");
     screen.keys("p<enter>");
@@ -103,7 +103,7 @@ fn a_drill_is_looked_at_before_it_is_run_and_can_be_ended() {
     assert!(screen.shows(&["ok", "leader != target within 5s"]) && screen.shows(&["not now", "writes"]));
     screen.keys("<enter>");
     assert_eq!(std::mem::take(&mut screen.effects), [Effect::AnswerDrill]);
-    // It goes on while somebody looks at the cluster, and can be ended from there.
+    // The drill continues behind the main screen, and can be aborted from there.
     screen.keys("<esc>");
     assert!(matches!(screen.state.mode, InputMode::Browse));
     screen.keys("!");
@@ -135,7 +135,7 @@ fn elsewhere_it_takes_an_armed_console_and_the_name_of_what_is_lost() {
             (session.hosting, session.mode, session.may) = (Hosting::Attached, mode, Access::Chaos);
         })
     };
-    // isolate-leader
+    // These keys start the `isolate-leader` drill.
     let keys = "Djjj<enter><enter>";
     let mut watching = Screen::new(120, 40, view(SessionMode::Observe));
     watching.keys(keys);

@@ -1,4 +1,5 @@
-//! The first screen shows role, term, log length, commit index, apply index and message counts of every node, with labels.
+//! The first screen shows role, term, log length, commit index, apply index and message counts of
+//! every node, with labels.
 
 use raft_tui::model::{ClusterView, Pace};
 use raft_tui::raft::{Index, LogPosition};
@@ -7,7 +8,8 @@ use raft_tui::tui::event::UiEvent;
 use crate::support::screen::Screen;
 use crate::support::views;
 
-/// A cluster whose nodes have different numbers in every column, and those numbers as the table shows them.
+/// Returns a cluster whose nodes have different numbers in every column, and those numbers as the
+/// table shows them.
 fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>) {
     let mut view = ClusterView { pace, ..views::healthy(count) };
     let mut rows = Vec::new();
@@ -29,7 +31,7 @@ fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>
     (view, rows)
 }
 
-/// The screen as the dashboard starts it on a terminal of this size.
+/// Returns the screen as the dashboard starts it on a terminal of this size.
 fn first_screen(width: u16, height: u16, view: &ClusterView) -> Screen {
     let mut screen = Screen::new(width, height, view.clone());
     screen.state.is_layout_automatic = true;
@@ -60,7 +62,7 @@ fn assert_table(screen: &Screen, rows: &[[String; 7]]) {
 #[test]
 #[ignore = "slow"]
 fn every_size_from_80x24_shows_all_figures_of_3_to_9_nodes() {
-    // Both sides of every width at which the layout changes, and every height up to the last change.
+    // Test both sides of each width breakpoint, and every height up to the last breakpoint.
     let widths = [80, 99, 100, 120, 132, 149, 150, 200];
     let heights = (24..=38).chain([40, 43, 48, 60]);
     let sizes = heights.flat_map(|height| widths.map(|width| (width, height)));

@@ -1,4 +1,4 @@
-//! What was forecast is listed with what came of it, and Enter opens what was wrong.
+//! Tests of the Forecasts page.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! What a terminal sends, whole and in pieces.
+//! Tests of the terminal input parser, with whole and fragmented sequences.
 
 use raft_tui::tui::event::{Code, Key, UiEvent};
 use raft_tui::tui::input::TerminalInput;
 
-/// What comes of pieces that arrive so many milliseconds apart, and of the silence after them.
+/// Parses `pieces` arriving `apart_ms` apart, lets all timeouts expire, and returns the key names.
 fn heard(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
     let (mut input, mut events, mut now_ms) = (TerminalInput::default(), Vec::new(), 1_000);
     for piece in pieces {
@@ -17,14 +17,14 @@ fn heard(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
     let name = |event: &UiEvent| match event {
         UiEvent::Key(key) => Some(key.to_string()),
         UiEvent::Paste(text) => Some(format!("paste {text:?}")),
-        // Neither a click nor an answer is a key.
+        // Mouse events and terminal replies are not keys.
         UiEvent::Mouse(_) | UiEvent::Terminal(_) => None,
         other => panic!("{other:?} is nothing that is typed"),
     };
     events.iter().filter_map(name).collect()
 }
 
-/// All ways to cut bytes in two, and each byte alone.
+/// Returns every two-way split of `bytes`, the unsplit bytes, and a split into single bytes.
 fn cuts(bytes: &[u8]) -> Vec<Vec<&[u8]>> {
     let mut cuts: Vec<_> = (1..bytes.len()).map(|at| vec![&bytes[..at], &bytes[at..]]).collect();
     cuts.extend([vec![bytes], bytes.chunks(1).collect()]);
@@ -56,12 +56,12 @@ fn no_answer_of_a_terminal_is_a_key_however_it_arrives() {
             let shown = String::from_utf8_lossy(reply).escape_debug().to_string();
             assert_eq!(heard(&cut, 0), [""; 0], "{shown} as {cut:?}");
             assert_eq!(heard(&cut, 50), [""; 0], "{shown} as {cut:?}, 50 ms apart");
-            // An escape that stays alone for so long is a key, but the rest that follows it late is still none.
+            // After a long delay ESC counts as a key, but the rest of the sequence must not.
             if cut.len() == 2 {
                 let late = heard(&cut, 300);
                 assert!(late.iter().all(|key| key == "esc"), "{shown} as {cut:?}, 300 ms apart: {late:?}");
             }
-            // Each byte alone and late: only what a person may have typed after Esc counts.
+            // When every byte is delayed, only Esc and `P` may be reported as keys.
             if cut.len() == reply.len() {
                 let late = heard(&cut, 150);
                 assert!(
@@ -121,7 +121,7 @@ fn a_sequence_without_an_end_does_not_hold_the_keyboard() {
     for begun in [&b"\x1b[12"[..], b"\x1b]52;c", b"\x1bP1", b"\x1b[M", b"\x1bO", b"\xe6"] {
         assert_eq!(heard(&[begun, b"q"], 2_000), ["q"], "{begun:?}");
     }
-    // Not even where somebody goes on typing.
+    // An unterminated sequence times out even while the user keeps typing.
     let mut input = TerminalInput::default();
     let mut events = Vec::new();
     input.read(b"\x1b]52;", 0, &mut events);

@@ -1,4 +1,4 @@
-//! Keys in, operations and picture out.
+//! Tests of key bindings and the operations that they send.
 
 use raft_tui::model::{Operation, Pace, Target};
 use raft_tui::raft::{Index, NodeId};
@@ -207,7 +207,7 @@ fn what_cannot_be_seen_is_refused_and_not_rewritten() {
         assert_eq!(prompt.input.value(), "", "{hidden:?}");
         assert!(screen.shows(&["not pasted", "is invisible"]), "{}", screen.picture());
     }
-    // Terminals without bracketed paste type it.
+    // Terminals without bracketed paste send pasted text as keys.
     screen.keys("SET \u{2066}x\u{2069} v<enter>");
     assert!(screen.asked().is_empty(), "another key than was meant");
     assert!(screen.shows(&["U+2069 is invisible"]), "{}", screen.picture());

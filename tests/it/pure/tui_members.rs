@@ -1,4 +1,4 @@
-//! Members on the screen: learners, both majorities while voters change, who was removed; and the editor behind `M`.
+//! Tests of the membership display and the members editor.
 
 use insta::assert_snapshot;
 use raft_tui::model::{ClusterView, Hosting, MemberOperation, Operation, RunState, SessionMode};
@@ -34,7 +34,7 @@ fn the_editor_draws_what_a_change_leads_to() {
     }
 }
 
-/// What the console asks of the cluster after these keys.
+/// Returns the membership operation requested by the keys in `script`.
 fn asked(view: ClusterView, script: &str) -> Option<MemberOperation> {
     let mut screen = Screen::new(120, 40, view);
     match screen.keys(script).asked().pop() {

@@ -1,4 +1,4 @@
-//! What saves knowing things by heart: menus, completion, and the search in lists.
+//! Tests of menus, completion, search and copied commands.
 
 use insta::assert_snapshot;
 use raft_tui::model::grammar::{Grammar, parse};

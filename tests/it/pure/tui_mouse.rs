@@ -1,4 +1,4 @@
-//! The mouse, and the key that takes back the last fault.
+//! Tests of mouse input and of undo.
 
 use raft_tui::model::{Answer, Observation, Operation, RunState, Target};
 use raft_tui::raft::NodeId;
@@ -15,7 +15,7 @@ fn mouse(screen: &mut Screen, (column, row): (u16, u16), action: MouseAction) {
     screen.event(UiEvent::Mouse(Mouse { column, row, action }));
 }
 
-/// Where a text stands on the screen.
+/// Returns the screen position of `text`.
 fn place(screen: &Screen, text: &str) -> (u16, u16) {
     let picture = screen.picture();
     let (row, line) = picture.lines().enumerate().find(|(_, line)| line.contains(text)).expect("it is shown");
@@ -60,7 +60,7 @@ fn nodes_are_dragged_from_group_to_group() {
     mouse(&mut screen, (a + 8, heading + 3), MouseAction::Drag);
     mouse(&mut screen, (a + 4, heading + 4), MouseAction::Drag);
     mouse(&mut screen, (a + 4, heading + 5), MouseAction::Click);
-    // A drag that began beside the nodes moves none.
+    // A drag that starts outside the node rows moves no node.
     mouse(&mut screen, (0, 0), MouseAction::Click);
     mouse(&mut screen, (a + 8, heading + 1), MouseAction::Drag);
     assert_eq!(screen.asked(), []);
@@ -78,7 +78,7 @@ fn the_wheel_scrolls_the_pane_below_it() {
     let log = (areas.log.x + areas.log_label(&screen.state) + 3, areas.log.y + 3);
     mouse(&mut screen, log, MouseAction::Click);
     assert!(screen.state.focus == Pane::Log && screen.state.entry.is_some(), "{}", screen.picture());
-    // Everywhere else it does no harm.
+    // Mouse events outside the panes must not panic.
     for at in [(0, 0), (119, 39), (500, 500)] {
         for action in [MouseAction::Click, MouseAction::Up, MouseAction::Down] {
             mouse(&mut screen, at, action);
@@ -107,7 +107,7 @@ fn terminals_report_presses_and_the_wheel() {
     );
 }
 
-/// Types an operation, which the cluster carries out.
+/// Types an operation and delivers a successful answer.
 fn done(screen: &mut Screen, line: &str) {
     screen.keys(&format!(":{line}<enter>"));
     assert_eq!(screen.asked().len(), 1, "{line}");
@@ -126,7 +126,8 @@ fn u_takes_back_the_last_fault_that_is_in_force() {
     view.nodes.iter_mut().find(|node| node.id == leader).expect("it is there").run_state =
         RunState::Crashed { at_us: 0 };
     screen.view(view.clone());
-    // n2 is not paused any more; the delay is healed alone; whoever led is started, although another one leads now.
+    // Undo skips the pause, which has ended. It then heals the delay, and finally restarts the
+    // crashed former leader.
     screen.keys("u");
     assert_eq!(screen.asked(), [raft_tui::model::grammar::parse("heal n1").expect("an operation")]);
     screen.keys("u");

@@ -1,4 +1,4 @@
-//! What the panes show of nodes and events, and in which order.
+//! Tests of sorting, filtering and pinning nodes and events.
 
 use raft_tui::model::{ClusterView, RunState};
 use raft_tui::raft::NodeId;

@@ -1,6 +1,4 @@
-//! The pages that lie over the screen, and the log matrix: links, entries, clients, all of a node, help.
-//!
-//! `INSTA_UPDATE=always cargo test --test it pure::tui_pages` blesses them.
+//! Tests of the detail pages, the help and the log pane.
 
 use insta::assert_snapshot;
 
@@ -22,7 +20,8 @@ fn snapshot(name: &str, picture: &str) {
     });
 }
 
-/// A cut in one direction, a delay, a lossy link, and a link that is broken although nobody did it.
+/// Returns a cluster with a one-way cut, a delay, a lossy link, and a link that is broken without
+/// an injected fault.
 fn troubled_links() -> ClusterView {
     let mut view = views::healthy(5);
     probe(&mut view);
@@ -50,7 +49,8 @@ fn links_show_what_was_measured_beside_what_is_done_on_purpose() {
     snapshot("links_of_many_80x24", &screen.picture());
 }
 
-/// A stale leader's entries from 123 on differ, while the real one has written many more.
+/// Returns a cluster in which a stale leader's log diverges at index 123, and the current leader's
+/// log ends at `end`.
 fn long_partition(end: u64) -> ClusterView {
     let mut view = views::partitioned();
     for node in &mut view.nodes[2..] {
@@ -90,7 +90,7 @@ fn e_goes_from_one_entry_that_stands_out_to_the_next() {
     screen.keys("<enter>");
     assert!(screen.shows(&["Entry 123"]) && screen.shows(&["n1", "in conflict"]), "{}", screen.picture());
     snapshot("entry_in_conflict_120x40", &screen.picture());
-    // Further on, a sign at the edge says where it was.
+    // After scrolling past the conflict, an arrow at the edge points to it.
     screen.keys("<esc>F");
     screen.state.log = LogScroll::From(Index(300));
     assert!(screen.shows(&["n1", "‹"]), "{}", screen.picture());
@@ -109,7 +109,7 @@ fn a_follower_shows_nothing_that_its_leaders_older_report_lacks() {
     let leader = view.leader();
     assert_eq!(cell(&view.nodes[0], leader, Index(131)), Cell::Applied(7));
     assert_eq!(cell(&view.nodes[0], leader, Index(132)), Cell::Missing);
-    // One that does not follow it shows what it has.
+    // A node in a different term shows its whole log.
     let mut view = view.clone();
     views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
     assert_eq!(cell(&view.nodes[0], view.leader(), Index(132)), Cell::Applied(7));
@@ -197,7 +197,7 @@ fn healing_names_what_it_does_not_mend_and_messages_leave_the_keys() {
 
 type View = fn() -> ClusterView;
 
-/// Every page at three sizes, and with its styles in a light theme and without colours: no state is told by colour alone.
+/// The monochrome snapshots show that no state is indicated by color alone.
 #[test]
 fn pages_at_three_sizes_in_a_light_theme_and_without_colours() {
     let pages: [(&str, &str, View); 9] = [
@@ -225,7 +225,7 @@ fn pages_at_three_sizes_in_a_light_theme_and_without_colours() {
     }
 }
 
-/// Leaders report now and then: who had an entry in one of their reports is known by then.
+/// An entry's timestamps are those of the first leader report that includes each step.
 #[test]
 fn an_entry_says_who_had_it_when() {
     let mut view = views::healthy(3);

@@ -1,4 +1,4 @@
-//! The cluster as a picture: where nodes stand, which links are drawn, how messages move.
+//! Tests of the cluster diagram: node placement, links and message animation.
 
 use insta::assert_snapshot;
 use raft_tui::model::{ClusterView, LinkRule, LinkState, Links, Pace, RunState, SentMessage};
@@ -13,7 +13,7 @@ use crate::support::views;
 const N1: NodeId = NodeId(1);
 const N3: NodeId = NodeId(3);
 
-/// Sent by the leader of `views::healthy`, at so many milliseconds of cluster time; it arrives after 20 ms, or never.
+/// Returns a message sent at `sent_ms` of cluster time, which takes 20 ms if it arrives.
 fn message(to: u64, kind: MessageKind, sent_ms: u64, arrives: bool) -> SentMessage {
     let sent_us = sent_ms * 1_000;
     let index = (kind == MessageKind::AppendEntries).then_some(Index(17));
@@ -109,7 +109,8 @@ fn a_message_that_a_fault_stops_ends_half_way() {
     assert_eq!(screen.picture().matches('✗').count(), before + 1, "{}", screen.picture());
 }
 
-/// The picture after these keys, while the leader sends an entry to n1 over a link with this rule.
+/// Returns the dashboard after `script`, while the leader sends an entry to n1 over a link with
+/// `rule`.
 fn sending(script: &str, rule: Option<LinkRule>, arrives: bool) -> Screen {
     let links = rule.map(|rule| LinkState { links: Links::One { from: N3, to: N1 }, rule }).into_iter().collect();
     let quiet = sends(&ClusterView { links, ..slowed(5) }, message(1, MessageKind::Heartbeat, 1, true));

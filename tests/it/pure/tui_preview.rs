@@ -1,4 +1,4 @@
-//! What one key breaks in a cluster that runs elsewhere is shown first, and done by Enter.
+//! Tests of the preview dialog for single-key faults on attached clusters.
 
 use raft_tui::model::{LinkRule, LinkState, Links, Operation, RunState, Target};
 use raft_tui::raft::NodeId;
@@ -13,7 +13,8 @@ fn n(number: u64) -> Target {
     Target::Node(NodeId(number))
 }
 
-/// A console that is armed for a drill, with some keys pressed, past the time in which dialogs swallow.
+/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
+/// keys.
 fn armed(script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, views::drill());
     screen.keys(script);
@@ -33,7 +34,7 @@ fn a_key_that_breaks_something_shows_first_what_it_does() {
         for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 stays leader, writes continue"]) {
             assert!(picture.contains(text), "{keys}: {text} is missing:\n{picture}");
         }
-        // Neither the key that opened it, nor one of any choice, nor a paste.
+        // Repeating the key, pressing a choice key or pasting must not confirm the fault.
         screen.keys("ciyd ");
         screen.event(UiEvent::Paste(String::from("\n")));
         screen.at(2_000);
@@ -86,7 +87,7 @@ fn what_was_shown_is_done_only_while_it_is_so() {
     screen.view(views::attached());
     screen.keys("<enter>");
     assert!(screen.asked().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.picture());
-    // What mends asks nothing.
+    // Repairs need no confirmation.
     let mut view = views::drill();
     let cut = |to| LinkState { links: Links::Between(NodeId(2), NodeId(to)), rule: LinkRule::Cut { kind: None } };
     view.links = [1, 3, 4, 5].map(cut).to_vec();

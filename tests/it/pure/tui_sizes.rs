@@ -1,4 +1,4 @@
-//! Every size of the terminal, every mode, every picture: nothing panics, nothing leaves the screen.
+//! Tests that drawing never panics or leaves the screen, at any size and in any mode.
 
 use raft_tui::model::ClusterView;
 use raft_tui::tui::layout::{Class, areas};
@@ -32,10 +32,10 @@ const MODES: [&str; 22] = [
     "gt<left><left>m-<pgup>",
 ];
 
-/// Modes of a console that is attached; typed names are pressed after the dialog has opened.
+/// Key scripts that open each dialog of an attached console.
 const ATTACHED: [&str; 6] = ["", "A", "Adbecause", "3c", ":crash all<enter>", "q"];
 
-/// A console over a picture, after keys; the last of `script` are pressed later.
+/// Returns the dashboard after `script`, with one more key pressed once dialogs accept input.
 fn opened(view: &ClusterView, script: &str) -> Screen {
     let mut screen = Screen::new(80, 24, view.clone()).story();
     screen.keys(script);
@@ -65,7 +65,7 @@ fn pictures() -> Vec<ClusterView> {
     ]
 }
 
-/// Each mode and picture has its turn, so that every size is drawn and every mode is drawn at sizes of all kinds.
+/// Rotates through the modes and clusters, so that each is drawn at many different sizes.
 #[test]
 #[ignore = "slow"]
 fn every_size_from_one_cell_to_a_wall() {
@@ -82,7 +82,7 @@ fn every_size_from_one_cell_to_a_wall() {
     let mut turn = 0;
     for width in (1..=300).filter(|width| *width <= 100 && width % 2 == 1 || width % 13 == 0) {
         for height in (1..=100).filter(|height| *height <= 36 || height % 9 == 0) {
-            // A size that nothing divides, so that turns do not fall into step with sizes.
+            // A prime stride keeps the rotation from aligning with the sizes.
             turn = (turn + 31) % count;
             let screen = &mut screens[turn];
             (screen.state.width, screen.state.height) = (width, height);

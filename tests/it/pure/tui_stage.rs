@@ -1,4 +1,4 @@
-//! Scenes on the screen: the speaker's keys, the audience's guess, and what is asked of the cluster.
+//! Tests of presentation mode.
 
 use raft_tui::drill::scene::{Scene, file};
 use raft_tui::model::{Answer, ClusterView, Observation, Operation, RunState, Target};
@@ -29,7 +29,7 @@ fn scenes(count: usize) -> Vec<Scene> {
     vec![file::parse(SCENE).expect("it is right"); count]
 }
 
-/// n3 leads a cluster without faults, and every view is newer than the one before.
+/// Returns a cluster without faults or load, in which n3 leads.
 fn whole() -> ClusterView {
     let mut view = views::healthy(5);
     view.load = None;
@@ -46,7 +46,7 @@ fn presenting(width: u16, height: u16) -> Screen {
     screen
 }
 
-/// n4 leads in the place of n3, which is down.
+/// Returns a cluster in which n3 is down and n4 has taken over.
 fn after_the_crash() -> ClusterView {
     let mut view = ClusterView { version: 9, ..whole() };
     for node in &mut view.nodes {
@@ -71,7 +71,7 @@ fn the_speaker_goes_on_and_the_cluster_does_what_the_scene_says() {
     assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(3)))]);
     let id = screen.state.next_id - 1;
     screen.observe(Observation::Answered { id, answer: Answer::Done("n3 crashed".into()) });
-    // What was so before it crashed is not taken for what came of it.
+    // A view from before the crash must not complete the step.
     screen.view(ClusterView { version: 3, ..whole() });
     screen.keys("<pgdn>");
     assert!(screen.shows(&["not yet", "leader != n3"]), "{}", screen.picture());
@@ -101,7 +101,7 @@ fn a_speaker_who_insists_is_never_stuck_and_can_go_back() {
     assert!(screen.shows(&["not yet"]), "{}", screen.picture());
     screen.keys("<pgdn>");
     assert!(screen.shows(&["2/2"]), "{}", screen.picture());
-    // Whatever is wrong is mended before a scene begins.
+    // The cluster is repaired before a scene starts.
     screen.view(ClusterView { version: 10, stopped: true, ..after_the_crash() });
     screen.keys("<pgup>");
     assert!(screen.shows(&["1/2"]), "{}", screen.picture());
@@ -115,7 +115,7 @@ fn the_whole_dashboard_is_one_key_away_and_the_scenes_wait() {
     assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn: next"]), "{}", screen.picture());
     screen.keys("<f5>");
     assert!(screen.shows(&["PgDn: next"]), "{}", screen.picture());
-    // All other keys do what they do there.
+    // Other keys work as they do on the main screen.
     screen.keys("2c");
     assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(2)))]);
     let mut plain = Screen::new(120, 40, whole());

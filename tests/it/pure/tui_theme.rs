@@ -1,4 +1,4 @@
-//! Themes: readable, resolved at each depth, and errors that say where.
+//! Tests of theme parsing, inheritance, color depths and readability.
 
 use raft_tui::tui::theme::color::{contrast, difference, rgb};
 use raft_tui::tui::theme::file::ThemeFile;
@@ -171,7 +171,8 @@ fn without_colours_a_node_that_is_down_stands_out_the_most() {
     }
 }
 
-/// Protanopia, deuteranopia and tritanopia in linear RGB (Machado, Oliveira and Fernandes 2009, severity 1).
+/// Protanopia, deuteranopia and tritanopia in linear RGB (Machado, Oliveira and Fernandes 2009,
+/// severity 1).
 const COLOUR_BLINDNESS: [[[f64; 3]; 3]; 3] = [
     [[0.1523, 1.0526, -0.2049], [0.1145, 0.7863, 0.0992], [-0.0039, -0.0481, 1.0520]],
     [[0.3673, 0.8606, -0.2280], [0.2801, 0.6725, 0.0474], [-0.0118, 0.0429, 0.9689]],

@@ -1,4 +1,4 @@
-//! The timeline: pictures of it, and how it is moved about in.
+//! Tests of the timeline's rendering and navigation.
 
 use raft_tui::tui::elements::Pane;
 use raft_tui::tui::state::InputMode;

@@ -1,4 +1,4 @@
-//! What the console makes of what it hears, and when it has to be drawn.
+//! Tests of how cluster events update the state and trigger redraws.
 
 use std::sync::Arc;
 
@@ -177,7 +177,7 @@ fn what_a_node_does_in_vain_is_one_line_that_says_how_often_and_until_when() {
         screen.observe(of(4, number, at_us, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 20 + number }));
         screen.observe(of(4, number, at_us, Cause::Tick, asks.clone()));
         screen.observe(of(5, number, at_us, Cause::Tick, asks));
-        // The others work.
+        // Meanwhile, the leader keeps applying entries.
         screen.observe(applied(number + 1, at_us + 10_000));
     }
     let lines = &screen.keys("E").state.events.lines.clone();
@@ -188,7 +188,7 @@ fn what_a_node_does_in_vain_is_one_line_that_says_how_often_and_until_when() {
     assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.picture());
     assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
 
-    // Something else, or a while, and it is told anew.
+    // A different event or a long pause starts a new line.
     screen.observe(of(4, 90, 5_700_000, Cause::Tick, EventKind::BecameCandidate));
     screen.observe(of(4, 91, 5_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
     screen.observe(of(4, 92, 7_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
@@ -210,7 +210,7 @@ fn at_real_pace_an_idle_cluster_is_drawn_once_a_second_whether_or_not_it_reports
             }
             frames += u32::from(screen.state.dirty);
         }
-        // In the first second a report may still come.
+        // Without reports, the first second has no frame, because a report is still expected.
         assert_eq!(frames, if reports { 10 } else { 9 }, "with reports: {reports}");
     }
 }

@@ -1,7 +1,4 @@
-//! Pictures of the screen: at three sizes, in two themes and without colours; and what they must never show.
-//!
-//! A picture holds the signs and then one line for each run of cells of one style, so that a change of colour reads in
-//! the diff. `INSTA_UPDATE=always cargo test --test it pure::tui_view` blesses them.
+//! Snapshot tests of the main screen, and tests of monochrome, ASCII and unsafe text.
 
 use std::sync::Arc;
 
@@ -162,7 +159,7 @@ fn without_colours_no_cell_has_one() {
     }
 }
 
-/// The row of n1 in the table, without colours: signs and modifiers.
+/// Returns the symbols and modifiers of n1's table row in monochrome.
 fn row_of(view: ClusterView) -> String {
     let screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
     let buffer = screen.buffer();
@@ -254,7 +251,7 @@ fn two_leaders_are_two_beliefs() {
     assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
 }
 
-/// Everything hostile at every place where a string can come from.
+/// Returns a dashboard that has received `text` through every source of strings.
 fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
     let mut screen = Screen::new(width, height, view).story();
     let happened = |what| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, what }));
@@ -277,7 +274,7 @@ fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str)
     screen
 }
 
-/// What a terminal may be sent for a frame: signs, and sequences that place them and give them a style.
+/// Checks that a frame contains only printable text, cursor movements and style sequences.
 fn only_signs_and_styles(bytes: &[u8]) -> Result<(), String> {
     let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
     let mut chars = text.chars();

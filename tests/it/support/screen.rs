@@ -1,4 +1,4 @@
-//! Keys in, picture out: the console without a terminal.
+//! A test harness that runs the dashboard without a terminal.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use ratatui::style::{Color, Style};
 
 use super::views;
 
-/// A console of a size over a cluster.
+/// A dashboard that tests drive with keys and events.
 pub struct Screen {
     pub state: State,
     pub theme: Theme,
@@ -40,12 +40,12 @@ impl Screen {
         self
     }
 
-    /// Another console in the same state.
+    /// Returns a copy with the same state and no collected effects.
     pub fn again(&self) -> Self {
         Self { state: self.state.clone(), theme: self.theme.clone(), effects: Vec::new() }
     }
 
-    /// What was observed of the story of [`views::story`].
+    /// Applies the sample events of [`views::story`].
     pub fn story(mut self) -> Self {
         for observation in views::story() {
             self.observe(observation);
@@ -55,7 +55,7 @@ impl Screen {
 
     pub fn event(&mut self, event: UiEvent) {
         let effects = update(&mut self.state, event);
-        // What is kept for a recording is no answer to a key.
+        // Ignore recording effects, which are not responses to keys.
         self.effects.extend(effects.into_iter().filter(|effect| !matches!(effect, Effect::Record(_))));
     }
 
@@ -79,7 +79,7 @@ impl Screen {
         self
     }
 
-    /// The operations that were asked for since the last call.
+    /// Returns the operations requested since the last call.
     pub fn asked(&mut self) -> Vec<Operation> {
         let asked = |effect| if let Effect::Ask(request) = effect { Some(request.operation) } else { None };
         std::mem::take(&mut self.effects).into_iter().filter_map(asked).collect()
@@ -91,12 +91,12 @@ impl Screen {
         buffer
     }
 
-    /// The signs, a line a row, without spaces at the ends.
+    /// Returns the screen as text, without trailing spaces.
     pub fn picture(&self) -> String {
         signs(&self.buffer())
     }
 
-    /// The signs, and then one line for each run of cells of one style.
+    /// Returns the screen as text, followed by one line per run of equally styled cells.
     pub fn picture_and_styles(&self) -> String {
         let buffer = self.buffer();
         let mut out = signs(&buffer);
@@ -122,7 +122,7 @@ impl Screen {
         out
     }
 
-    /// Whether a line of the picture has all of these texts.
+    /// Returns whether one line of the screen contains all of `texts`.
     pub fn shows(&self, texts: &[&str]) -> bool {
         self.picture().lines().any(|line| texts.iter().all(|text| line.contains(text)))
     }

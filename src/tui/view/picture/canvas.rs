@@ -1,4 +1,5 @@
-//! Everything between the cards: links as solid lines, the wall of a partition, and messages as words that move along the links.
+//! Everything between the cards: links as solid lines, the wall of a partition, and messages as
+//! words that move along the links.
 //!
 //! A label covers a link, but never a card, the wall or another label.
 
@@ -34,7 +35,7 @@ struct Canvas<'a> {
     cards: &'a [(&'a NodeView, Rect)],
     room: Rect,
     walls: BTreeSet<Position>,
-    /// The labels so far, each with a free cell on both sides.
+    /// The areas of the labels drawn so far, including one cell of margin on each side.
     labels: Vec<Rect>,
 }
 
@@ -50,12 +51,12 @@ pub(super) fn draw(context: &Context<'_>, cards: &[(&NodeView, Rect)], room: Rec
     canvas.draw_flights(buf);
 }
 
-/// Whether nothing passes in this direction.
+/// Returns whether the link from `from` to `to` is blocked.
 fn is_dead(view: &ClusterView, from: NodeId, to: NodeId) -> bool {
     view.is_cut(from, to) || matches!(insight::link(view, from, to).reachability, Reachability::Closed { .. })
 }
 
-/// Whether Raft sends messages between two nodes. Two followers have nothing to say to each other.
+/// Returns whether Raft sends messages between two nodes. Two followers never exchange messages.
 fn is_used(view: &ClusterView, ends: [NodeId; 2]) -> bool {
     ends.into_iter().filter_map(|id| view.node(id)?.role).any(|role| role != Role::Follower)
 }
@@ -75,7 +76,8 @@ impl Canvas<'_> {
             && !place.positions().any(|cell| self.is_on_card(cell) || self.walls.contains(&cell))
     }
 
-    /// Writes a label in the row of `at`, as near to it as there is room. A label that does not fit is left out.
+    /// Writes a label at the free position nearest to `at` in the same row. A label that does not
+    /// fit is omitted.
     fn put(&mut self, buf: &mut Buffer, at: Position, text: &str, style: Style) {
         let text = self.context.glyphs.spell(text);
         let columns = width(&text);
@@ -86,8 +88,8 @@ impl Canvas<'_> {
         buf.set_string(start, at.y, text, alone(style));
     }
 
-    /// The cells that are as near to one side of a partition as to another. There are none unless the nodes of each side are
-    /// neighbors, because a wall would then also divide a side.
+    /// Returns the cells that are equidistant from two sides of a partition. The result is empty
+    /// unless each side's nodes are adjacent, because a wall would otherwise split a side.
     fn find_walls(&self) -> BTreeSet<Position> {
         let cards: Vec<_> =
             self.cards.iter().filter_map(|(node, card)| Some((*card, self.context.group(node.id)?))).collect();
@@ -95,7 +97,8 @@ impl Canvas<'_> {
         if borders == 0 || borders != cards.iter().map(|(_, group)| group).collect::<BTreeSet<_>>().len() {
             return BTreeSet::new();
         }
-        // A group also holds the ground between its cards, so that no wall crosses a link that works.
+        // Count the cells between a group's cards as part of the group, so that no wall crosses a
+        // working link.
         let mut ground: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
         for (at, (card, group)) in cards.iter().enumerate() {
             let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
@@ -117,7 +120,8 @@ impl Canvas<'_> {
             groups[within(y, room.y, room.height) * usize::from(room.width) + within(x, room.x, room.width)]
         };
         let is_wall = |cell: &Position| {
-            // Below a card there may be only one free row.
+            // Also compare with a card directly above, because there may be only one free row below
+            // it.
             let above = Some(Position { y: cell.y.saturating_sub(1), ..*cell }).filter(|above| self.is_on_card(*above));
             let mut around = [(cell.x + 1, cell.y), (cell.x, cell.y + 1)].into_iter().chain(above.map(Into::into));
             !self.is_on_card(*cell) && around.any(|(x, y)| group_at(x, y) != group_at(cell.x, cell.y))
@@ -138,7 +142,7 @@ impl Canvas<'_> {
             }
             let (there, back) = (is_dead(view, one.id, other.id), is_dead(view, other.id, one.id));
             let mut rules = view.rules_on(one.id, other.id).chain(view.rules_on(other.id, one.id));
-            // A scene does not show how it is staged.
+            // Hide the link faults that a presentation uses to set up its scene.
             let rule =
                 rules.find(|rule| *rule != LinkRule::Cut { kind: None } && state::shown(context.state).is_none());
             if !(is_used(view, [one.id, other.id]) || there || back || rule.is_some()) {
@@ -146,7 +150,8 @@ impl Canvas<'_> {
             }
             let path = places::path(*from, *to);
             trace(&places::route(*from, *to), &mut sides);
-            // A cross is at the end where nothing arrives, or in the middle if nothing passes either way.
+            // Put the cross near the receiver of a blocked direction, or in the middle if both
+            // directions are blocked.
             let at = |quarters: usize| path.get(path.len() * quarters / 4).copied();
             let cross = at(2 + usize::from(there) - usize::from(back)).filter(|_| there || back);
             labels.extend(cross.map(|cell| (cell, context.glyphs.bad.to_owned(), Slot::Bad)));
@@ -161,10 +166,10 @@ impl Canvas<'_> {
         }
     }
 
-    /// Draws one message per link and direction: the newest that matters, or else a heartbeat.
+    /// Draws one message per link and direction, preferring the newest that is not a heartbeat.
     fn draw_flights(&mut self, buf: &mut Buffer) {
         let Context { state, theme, glyphs, .. } = self.context;
-        // Without motion, heartbeats would only blink.
+        // Hide heartbeats when animation is off, because they would only blink.
         let mut flights: Vec<_> =
             state.flights.iter().rev().filter(|flight| state.motion || !flight.is_quiet).collect();
         flights.retain(|flight| is_used(self.context.view, [flight.from, flight.message.to]));
@@ -213,7 +218,7 @@ fn trace(path: &[Position], sides: &mut BTreeMap<Position, usize>) {
     }
 }
 
-/// What a message says, in a word or two.
+/// Returns a short label and a style slot for a message.
 fn label(flight: &Flight, view: &ClusterView) -> (String, Slot) {
     let message = &flight.message;
     let says_yes = message.is_success == Some(true);

@@ -1,4 +1,5 @@
-//! One sentence below the picture about what the cluster is doing. It is derived from the same view, so it never lags.
+//! One sentence below the diagram about what the cluster is doing. It is derived from the same
+//! view, so it never lags.
 
 use crate::insight::{self, Presence, logs};
 use crate::model::ClusterView;
@@ -43,7 +44,8 @@ pub(super) fn sentence(view: &ClusterView) -> Option<String> {
     })
 }
 
-/// While voters change, each decision needs two majorities (paper §6): how many of each set are up, and how many it needs.
+/// Writes how many voters are up and how many are needed in each half of a joint configuration
+/// (Raft paper, §6).
 pub(super) fn majorities(context: &Context<'_>, pen: &mut Pen<'_>) {
     let view = context.view;
     let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);

@@ -1,4 +1,4 @@
-//! One node in the picture: a card, or a single row if there are many nodes.
+//! One node in the diagram: a card, or a single row if there are many nodes.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -14,14 +14,14 @@ use crate::tui::view::nodes::{Context, timer_of};
 use crate::tui::view::widgets::{Pen, Span, border, span, width};
 use crate::tui::{layout, state};
 
-/// With `has_table`, the card leaves the indexes to the table below the picture.
+/// Draws a node's card. With `has_table`, the card omits the indexes that the node table shows.
 pub(super) fn draw_card(context: &Context<'_>, node: &NodeView, card: Rect, has_table: bool, buf: &mut Buffer) {
     let (state, theme, glyphs) = (context.state, context.theme, context.glyphs);
     let (_, style) = context.role(node, true);
     let frame = if style == theme.style(Slot::Follower) { theme.style(Slot::Border) } else { style };
     border(card, buf, glyphs, node.is_leader(), alone(frame));
     let edge = Rect { x: card.x + 1, width: card.width - 2, ..card };
-    // Reversed, the leader stands out in any theme.
+    // Reverse video makes the leader stand out in any theme.
     let style = alone(style).add_modifier(if node.is_leader() { Modifier::REVERSED } else { Modifier::empty() });
     let mark = if context.is_selected(node) { glyphs.mark } else { " " };
     let title = title(context, node, edge.width - 1);
@@ -49,7 +49,7 @@ pub(super) fn draw_card(context: &Context<'_>, node: &NodeView, card: Rect, has_
     }
 }
 
-/// The node's name and role, in the longest form that fits.
+/// Returns the node's name and role, in the longest form that fits.
 fn title(context: &Context<'_>, node: &NodeView, room: u16) -> String {
     let is_asking = node.is_running() && node.role == Some(Role::PreCandidate) && state::shown(context.state).is_some();
     let roles = if is_asking {
@@ -62,14 +62,14 @@ fn title(context: &Context<'_>, node: &NodeView, room: u16) -> String {
     titles.find(|title| width(title) <= room).unwrap_or_else(|| format!("{} {}", node.id, context.glyphs.node(node)))
 }
 
-/// A number is never cut, and never shown without its label.
+/// Returns the term and commit index, omitting each one that does not fit whole with its label.
 fn term_line(node: &NodeView, room: u16, has_table: bool) -> Option<String> {
     let term = format!("term {}", node.term?);
     let with_commit = node.commit.filter(|_| !has_table).map(|commit| format!("{term}  commit {commit}"));
     with_commit.into_iter().chain([term]).find(|text| width(text) <= room)
 }
 
-/// A candidate's votes, a follower's vote during an election, or its election timeout.
+/// Returns a candidate's votes, a follower's vote during an election, or its election timeout.
 fn activity(context: &Context<'_>, node: &NodeView, room: u16) -> Option<Vec<Span>> {
     const TIMEOUT: &str = "timeout ";
     let status = node.status().filter(|_| context.is_fresh(node) && !node.is_leader())?;
@@ -88,7 +88,7 @@ fn activity(context: &Context<'_>, node: &NodeView, room: u16) -> Option<Vec<Spa
     })
 }
 
-/// A node in one row, where there are many.
+/// Draws a node as a one-line tile, for large clusters.
 pub(super) fn draw_tile(context: &Context<'_>, node: &NodeView, tile: Rect, buf: &mut Buffer) {
     let theme = context.theme;
     let is_selected = context.is_selected(node);

@@ -1,4 +1,5 @@
-//! The cluster as a picture: a card for each node, the links and messages between them, and a caption.
+//! The cluster as a diagram: a card for each node, the links and messages between them, and a
+//! caption.
 
 mod canvas;
 mod caption;
@@ -32,13 +33,13 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let focused = state.focus == Pane::Nodes && !has_table && !is_staged;
     let frame = Frame { title: "Cluster", note: if is_staged { &[] } else { &note }, focused, boxed: areas.boxed };
     let inner = pane(state, theme, areas.picture, buf, &frame);
-    // A page would cut the cards in half.
+    // Leave the diagram empty behind a pop-up, which would cut the cards in half.
     let is_below = matches!(state.mode, InputMode::Drills(_)) && state.drill.is_some() && has_table;
     if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;
     }
     let context = Context::new(state, theme);
-    // A scene has its own words.
+    // A presentation shows its own text instead of the caption.
     let room = if is_staged { inner } else { places::room(inner) };
     let nodes = state.seats.order(&state.view);
     let places = places::places(room, nodes.len());
@@ -65,7 +66,7 @@ pub(super) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
 }
 
-/// This style, without the bold or dim that the cell had before.
+/// Returns `style` extended to clear any bold or dim modifier that the cell already has.
 fn alone(style: Style) -> Style {
     Style::new().remove_modifier(Modifier::BOLD | Modifier::DIM).patch(style)
 }
