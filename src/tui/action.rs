@@ -217,6 +217,20 @@ pub enum OverlayAction {
     Close,
 }
 
+impl OverlayAction {
+    /// Returns `position` moved by one line or one page, and limited to `last`.
+    pub fn scroll(self, position: usize, page_size: usize, last: usize) -> usize {
+        let moved = match self {
+            Self::Up => position.saturating_sub(1),
+            Self::Down => position + 1,
+            Self::PageUp => position.saturating_sub(page_size),
+            Self::PageDown => position + page_size,
+            Self::Run | Self::Close => position,
+        };
+        moved.min(last)
+    }
+}
+
 /// Actions in dialogs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DialogAction {
@@ -343,14 +357,14 @@ impl Requirement {
             None if self == Self::Read => capabilities.clients,
             None => Can::Yes,
             Some(_) if self == Self::Arm => capabilities.arm,
-            Some(operation) => may(&operation, capabilities, mode),
+            Some(operation) => check_allowed(&operation, capabilities, mode),
         }
     }
 }
 
 /// Checks whether the session's capabilities and mode allow `operation`.
 #[must_use]
-pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Can {
+pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &SessionMode) -> Can {
     let needed = policy::of(operation).armed_for();
     match policy::can(operation, &capabilities) {
         Can::Yes if mode.allows(needed) => Can::Yes,
@@ -363,7 +377,7 @@ pub fn may(operation: &Operation, capabilities: Capabilities, mode: &SessionMode
 
 /// An action with its default keys and its description.
 #[derive(Clone, Copy, Debug)]
-pub struct Row {
+pub struct Binding {
     pub action: Action,
     /// The action's unique name, used in the documentation and the settings file.
     pub name: &'static str,
@@ -419,7 +433,7 @@ macro_rules! action {
 
 macro_rules! rows {
     ($($context:ident / $kind:ident :: $variant:ident, $name:literal, [$($key:literal),+], $shown:literal, $need:ident, $hint:expr, $help:literal;)+) => {
-        &[$(Row {
+        &[$(Binding {
             action: action!($kind $variant),
             name: $name,
             keys: &[$($key),+],
@@ -433,7 +447,7 @@ macro_rules! rows {
 }
 
 /// All actions, in display order.
-pub const TABLE: &[Row] = rows! {
+pub const TABLE: &[Binding] = rows! {
     Browse / Browse::Help, "help", ["?", "f1"], "?", Nothing, Some("help"), "search the help; Enter runs an entry";
     Browse / Browse::Why, "why", ["w"], "w", Nothing, Some("why"), "explain stalled writes or a lagging node; Enter runs the fix";
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
@@ -588,13 +602,13 @@ pub const TABLE: &[Row] = rows! {
 
 /// Returns the table entry for `action`.
 #[must_use]
-pub fn row(action: Action) -> Option<&'static Row> {
+pub fn binding(action: Action) -> Option<&'static Binding> {
     TABLE.iter().find(|row| row.action == action)
 }
 
 /// Renders the action table as the Markdown of `docs/reference/keys.md`.
 #[must_use]
-pub fn document() -> String {
+pub fn key_reference() -> String {
     let mut out = String::from(
         "# Keys\n\nThis page is generated from the action table in `src/tui/action.rs`. In the \
          dashboard, press `?` to search the same list and Enter to run the selected action.\n",

@@ -9,9 +9,9 @@ use ratatui::layout::Rect;
 
 use super::capture::{svg_elements, svg_start};
 use super::effect::Effect;
-use super::event::{Code, Key, UiEvent};
-use super::stage::Presentation;
-use super::state::{self, State};
+use super::event::{Key, KeyCode, UiEvent};
+use super::panels::presentation::{Presentation, active_show};
+use super::state::State;
 use super::theme::Theme;
 use super::update::update;
 use super::view;
@@ -27,7 +27,7 @@ const TICK_MS: u64 = 10;
 const FRAME_MS: u64 = 100;
 /// How long a finished step stays, so that it can be read.
 const READING_MS: u64 = 3_000;
-const STEP_WITHIN_MS: u64 = 180_000;
+const STEP_TIMEOUT_MS: u64 = 180_000;
 
 /// The SVG elements of one screen: backgrounds and texts.
 type Frame = [Vec<String>; 2];
@@ -39,9 +39,9 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
     update(&mut state, UiEvent::Resize { width: SCREEN.width, height: SCREEN.height });
     let image = Rect { height: SCREEN.height - KEY_ROWS, ..SCREEN };
     let (mut frames, mut began_ms, mut ready_ms) = (Vec::new(), 0, 0);
-    while let Some(show) = state::shown(&state) {
+    while let Some(show) = active_show(&state) {
         let now_ms = state.now_ms + TICK_MS;
-        let is_late = now_ms > began_ms + STEP_WITHIN_MS;
+        let is_late = now_ms > began_ms + STEP_TIMEOUT_MS;
         if let Some(why) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
             return Err(why);
         }
@@ -58,7 +58,7 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
         if ready_ms > READING_MS && show.is_over() {
             break;
         } else if ready_ms > READING_MS || show.asks() {
-            events.push(UiEvent::Key(Key::plain(Code::PageDown)));
+            events.push(UiEvent::Key(Key::plain(KeyCode::PageDown)));
             (began_ms, ready_ms) = (now_ms, 0);
         }
         events.extend(std::iter::from_fn(|| session.observations.try_recv().ok()).map(UiEvent::Observed));

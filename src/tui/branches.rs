@@ -4,18 +4,18 @@
 
 use std::collections::BTreeMap;
 
-use super::entry_history::ToldEntries;
-use super::event_log::{BranchComparison, Events};
+use super::entry_history::EntryHistory;
+use super::event_log::{EventLog, event_time_us};
 use super::flights::Flights;
+use super::panels::comparison::BranchComparison;
 use super::state::State;
-use super::timeline::happened_us;
 use crate::recording::SessionRecorder;
 
 /// The saved history of an inactive branch.
 #[derive(Clone, Debug)]
-struct Told {
-    events: Events,
-    entries: ToldEntries,
+struct BranchHistory {
+    events: EventLog,
+    entries: EntryHistory,
     recorder: SessionRecorder,
 }
 
@@ -23,7 +23,7 @@ struct Told {
 pub struct Branches {
     /// The name of the displayed branch. Empty until the first view arrives.
     present: String,
-    left: BTreeMap<String, Told>,
+    left: BTreeMap<String, BranchHistory>,
 }
 
 impl Branches {
@@ -44,7 +44,8 @@ impl Branches {
 
     /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
     pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
-        let told = Told { events: state.events.clone(), entries: state.told.clone(), recorder: recorder.clone() };
+        let told =
+            BranchHistory { events: state.events.clone(), entries: state.told.clone(), recorder: recorder.clone() };
         let new = self.left.remove(&branch).unwrap_or_else(|| told.clone().until(at_us));
         self.left.insert(std::mem::replace(&mut self.present, branch), told);
         (state.events, state.told, *recorder) = (new.events, new.entries, new.recorder);
@@ -56,9 +57,9 @@ impl Branches {
     }
 }
 
-impl Told {
+impl BranchHistory {
     fn until(mut self, at_us: u64) -> Self {
-        self.events.lines.retain(|line| happened_us(line) <= at_us.cast_signed());
+        self.events.lines.retain(|line| event_time_us(line) <= at_us.cast_signed());
         self.events.at = None;
         self.entries = self.entries.until(at_us);
         self.recorder.forget_after(at_us);

@@ -14,7 +14,7 @@ use super::seek::Seek;
 use super::state::State;
 use super::theme::{Theme, color};
 use super::update::update;
-use super::{TuiError, TuiOptions, layout, view};
+use super::{TuiError, TuiOptions, layout, terminal, view};
 use crate::recording::RecordedLayout;
 use crate::util::text::{escape_markup, width};
 
@@ -24,7 +24,7 @@ const CELL: (f64, f64) = (8.4, 16.0);
 const BASELINE: f64 = 12.5;
 
 /// The foreground and background that stand in for the terminal's default colors.
-const PLAIN: (Color, Color) = (Color::Rgb(212, 212, 212), Color::Rgb(18, 18, 18));
+const DEFAULT_COLORS: (Color, Color) = (Color::Rgb(212, 212, 212), Color::Rgb(18, 18, 18));
 
 /// How long an asciicast keeps its full frame rate after a change. This covers an election timeout
 /// in slow motion.
@@ -124,7 +124,7 @@ pub(super) fn svg_start(area: Rect) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {wide:.1} {high:.1}\" font-size=\"14\" \
          font-family=\"ui-monospace, 'DejaVu Sans Mono', Menlo, Consolas, monospace\">\n\
          <rect width=\"100%\" height=\"100%\" fill=\"{}\"/>\n",
-        hex(Color::Reset, PLAIN.1)
+        hex(Color::Reset, DEFAULT_COLORS.1)
     )
 }
 
@@ -132,7 +132,7 @@ pub(super) fn svg_start(area: Rect) -> String {
 pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
     let (mut backgrounds, mut texts) = (Vec::new(), Vec::new());
     let colors = |run: &Run| {
-        let (ink, paper) = (hex(run.colors.0, PLAIN.0), hex(run.colors.1, PLAIN.1));
+        let (ink, paper) = (hex(run.colors.0, DEFAULT_COLORS.0), hex(run.colors.1, DEFAULT_COLORS.1));
         if run.modifier.contains(Modifier::REVERSED) { (paper, ink) } else { (ink, paper) }
     };
     let size = |cells: u16| f64::from(cells) * CELL.0;
@@ -141,7 +141,7 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
         for band in runs.chunk_by(|one, next| colors(one).1 == colors(next).1) {
             let (x, width) = (size(band[0].column - buffer.area.x), size(band.iter().map(|run| run.cells).sum()));
             let (paper, height) = (colors(&band[0]).1, CELL.1);
-            if paper != hex(Color::Reset, PLAIN.1) {
+            if paper != hex(Color::Reset, DEFAULT_COLORS.1) {
                 backgrounds.push(format!(
                     "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height}\" fill=\"{paper}\" shape-rendering=\"crispEdges\"/>\n"
                 ));
@@ -155,7 +155,7 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
                 y + BASELINE,
                 size(run.cells),
                 colors(run).0,
-                look(run.modifier),
+                svg_attributes(run.modifier),
                 escape_markup(&run.text)
             )
         }));
@@ -169,7 +169,7 @@ pub fn svg(buffer: &Buffer) -> String {
     svg_start(buffer.area) + &svg_elements(buffer).concat().concat() + "</svg>\n"
 }
 
-fn look(modifier: Modifier) -> String {
+fn svg_attributes(modifier: Modifier) -> String {
     let looks = [
         (Modifier::BOLD, " font-weight=\"bold\""),
         (Modifier::DIM, " fill-opacity=\"0.65\""),
@@ -205,7 +205,7 @@ impl Canvas {
         self.state.set_layout(recorded.unwrap_or_else(|| RecordedLayout { is_automatic: true, ..self.state.layout() }));
         // The export may be too small for a diagram that the user's terminal had room for.
         if recorded.is_none_or(|recorded| recorded.shows_picture) {
-            layout::choose(&mut self.state);
+            layout::apply_automatic(&mut self.state);
         }
         // Hide the playback controls in exported images.
         self.state.replay = None;
@@ -220,7 +220,7 @@ impl Canvas {
     /// Frames are `every_ms` apart after a change. The interval grows while the cluster is idle.
     pub fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
         let first_ms = replay.position().at_ms;
-        super::terminal::force_colors();
+        terminal::force_colors();
         let mut shown = Buffer::empty(self.area);
         let mut frames = vec![(0, "\x1b[?25l\x1b[2J".to_owned())];
         loop {

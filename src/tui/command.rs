@@ -4,8 +4,8 @@
 
 use std::borrow::Cow;
 
-use super::clean::clean;
 use super::elements::Tone;
+use super::widgets::text::sanitize;
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
@@ -39,7 +39,7 @@ pub fn next_pace(pace: Pace, faster: bool) -> Option<Pace> {
 /// Formats an operation as a sanitized command line.
 #[must_use]
 pub fn line(grammar: Grammar, operation: &Operation) -> String {
-    clean(&grammar.print(operation))
+    sanitize(&grammar.print(operation))
 }
 
 /// Returns the syntax and description of the operation that matches a partly typed line.
@@ -65,9 +65,9 @@ pub fn forecast(
         return Some(Err(why.to_owned()));
     }
     let expected =
-        insight::forecast(view, &operation).map(|it| clean(&insight::forecast_in_short(&it))).unwrap_or_default();
+        insight::forecast(view, &operation).map(|it| sanitize(&insight::forecast_in_short(&it))).unwrap_or_default();
     if let Operation::Members(change) = &operation {
-        let plan = MemberPlan::of(view, change).map_err(|refused| clean(&refused.why));
+        let plan = MemberPlan::of(view, change).map_err(|refused| sanitize(&refused.why));
         return Some(plan.map(|plan| format!("{}; {expected}", plan.tolerance())));
     }
     (!expected.is_empty()).then_some(Ok(expected))
@@ -76,7 +76,7 @@ pub fn forecast(
 /// Returns each stopped node with its state and a hint for resuming it. Healing faults does not
 /// resume these nodes.
 #[must_use]
-pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
+pub fn stopped_nodes(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static str)> {
     let is_own = view.session.hosting != Hosting::Attached;
     let one = |node: &NodeView| match &node.run_state {
         RunState::Crashed { .. } => {
@@ -94,9 +94,9 @@ pub fn standing_still(view: &ClusterView) -> Vec<(NodeId, &'static str, &'static
 
 /// Returns a suffix for the answer to `heal` that lists the nodes that are still stopped.
 #[must_use]
-pub fn not_healed(view: &ClusterView) -> String {
+pub fn stopped_nodes_suffix(view: &ClusterView) -> String {
     let one = |(node, state, key): (NodeId, &str, &str)| format!("; {node} is still {state}: {key}");
-    standing_still(view).into_iter().map(one).collect()
+    stopped_nodes(view).into_iter().map(one).collect()
 }
 
 /// Returns the sanitized message and the tone for an answer.
@@ -112,5 +112,5 @@ pub fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
         Answer::Status(view) => insight::summary(view),
         answer => narrate::answer_with(answer, grammar.commands()),
     };
-    (clean(&text), tone)
+    (sanitize(&text), tone)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::TuiOptions;
-use super::answers::{TerminalFact, background_of};
+use super::input::{TerminalReply, parse_colorfgbg};
 use super::theme::{self, BUILT_IN, Depth, Theme, ThemeError};
 
 /// The theme name that selects a theme by the terminal's background.
@@ -40,8 +40,8 @@ impl CurrentTheme {
             depth,
             written: Vec::new(),
         };
-        let background = look("COLORFGBG").and_then(|colors| background_of(&colors));
-        let first = if asked == AUTO { suiting(background) } else { &asked };
+        let background = look("COLORFGBG").and_then(|colors| parse_colorfgbg(&colors));
+        let first = if asked == AUTO { theme_for_background(background) } else { &asked };
         made.take(first)?;
         Ok(made)
     }
@@ -61,8 +61,8 @@ impl CurrentTheme {
     }
 
     /// Adapts the `auto` theme to the terminal's background. Returns whether the theme changed.
-    pub fn suit(&mut self, background: TerminalFact) -> bool {
-        let suiting = suiting(Some(background));
+    pub fn suit(&mut self, background: TerminalReply) -> bool {
+        let suiting = theme_for_background(Some(background));
         self.asked == AUTO && self.used != suiting && self.take(suiting).is_ok()
     }
 
@@ -94,9 +94,9 @@ impl CurrentTheme {
 }
 
 /// Returns the theme that suits a background.
-const fn suiting(background: Option<TerminalFact>) -> &'static str {
+const fn theme_for_background(background: Option<TerminalReply>) -> &'static str {
     match background {
-        Some(TerminalFact::Background { is_light: true }) => "light",
+        Some(TerminalReply::Background { is_light: true }) => "light",
         _ => "default",
     }
 }

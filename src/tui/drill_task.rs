@@ -12,14 +12,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::task::JoinSet;
 
-use super::drills::{DrillEnd, DrillNews, DrillWish};
+use super::panels::drills::{DrillRequest, DrillResult, DrillUpdate};
 use crate::drill::progress::DrillProgress;
 use crate::drill::report::text;
 use crate::drill::{DrillSettings, SuiteReport, catalog, file, run};
 use crate::session::SessionHandle;
 
 /// The timeout for each request to the cluster.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Saves a report, and returns its path or an error message.
 pub type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
@@ -33,7 +33,7 @@ pub(super) struct DrillTask {
 
 struct Running {
     /// Dropping this set cancels the drill.
-    task: JoinSet<DrillEnd>,
+    task: JoinSet<DrillResult>,
     progress: watch::Receiver<DrillProgress>,
     abort: Arc<Notify>,
     lines: broadcast::Sender<String>,
@@ -45,7 +45,7 @@ impl DrillTask {
     }
 
     /// Starts a drill, unless one is already running.
-    pub(super) fn start(&mut self, wish: DrillWish) {
+    pub(super) fn start(&mut self, wish: DrillRequest) {
         let drill = catalog::text(wish.name).and_then(|text| file::parse(text).ok());
         let Some(mut drill) = drill.filter(|_| self.running.is_none()) else { return };
         drill.steps.iter_mut().for_each(|step| step.manual |= wish.pauses);
@@ -57,7 +57,7 @@ impl DrillTask {
             run: now,
             reason: format!("drill {}, run from the dashboard", wish.name),
             confirmed: wish.confirmed,
-            patience: PATIENCE,
+            patience: REQUEST_TIMEOUT,
             lines: Some(lines.clone()),
             recorder: None,
             progress: Some(Arc::new(told)),
@@ -72,7 +72,7 @@ impl DrillTask {
             let suite = SuiteReport::new(wish.name.to_owned(), vec![report]);
             let folder =
                 write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
-            DrillEnd { verdict, lines, folder: folder.map(|folder| folder.display().to_string()) }
+            DrillResult { verdict, lines, folder: folder.map(|folder| folder.display().to_string()) }
         });
         self.running = Some(Running { task, progress, abort, lines });
     }
@@ -94,21 +94,21 @@ impl DrillTask {
     }
 
     /// Waits for the drill's next progress update or its result.
-    pub(super) async fn next(&mut self) -> DrillNews {
+    pub(super) async fn next(&mut self) -> DrillUpdate {
         let Some(running) = &mut self.running else { return pending().await };
         tokio::select! {
             biased;
             Some(ended) = running.task.join_next() => {
                 self.running = None;
-                let failed = |error: tokio::task::JoinError| DrillEnd {
+                let failed = |error: tokio::task::JoinError| DrillResult {
                     verdict: crate::drill::DrillVerdict::Inconclusive,
                     lines: vec![format!("the drill failed: {error}")],
                     folder: Err("there is no report".to_owned()),
                 };
-                DrillNews::Ended(ended.unwrap_or_else(failed))
+                DrillUpdate::Ended(ended.unwrap_or_else(failed))
             }
             Ok(()) = running.progress.changed() => {
-                DrillNews::Progress(running.progress.borrow_and_update().clone())
+                DrillUpdate::Progress(running.progress.borrow_and_update().clone())
             }
             else => pending().await,
         }

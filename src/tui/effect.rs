@@ -1,14 +1,14 @@
 //! The side effects that state updates ask the event loop to perform.
 
-use super::drills::DrillWish;
 use super::elements::Detail;
+use super::panels::drills::DrillRequest;
 use super::seek::Seek;
 use crate::model::Request;
 use crate::recording::Record;
 
 /// Content for the clipboard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Copied {
+pub enum ClipboardContent {
     /// The text of a detail page.
     Page(Detail),
     /// A single line of text.
@@ -39,12 +39,12 @@ pub enum Effect {
     /// Save the session's recording to a file.
     SaveRecording,
     /// Copy text to the terminal's clipboard.
-    Copy(Copied),
+    Copy(ClipboardContent),
     /// Save a screenshot as an image and as text.
     SaveScreen,
     Redraw,
     /// Run a drill on the cluster.
-    StartDrill(DrillWish),
+    StartDrill(DrillRequest),
     /// Stop the running drill.
     AbortDrill,
     /// Confirm the step at which the drill is waiting.

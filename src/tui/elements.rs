@@ -1,7 +1,6 @@
 //! The parts of the screen that the state refers to: panes, pages and messages.
 
 use crate::raft::Index;
-use ratatui::layout::Rect;
 
 /// A pane that can have the focus.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,14 +43,6 @@ pub enum Detail {
     Comparison,
 }
 
-/// The scroll position of the log pane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogScroll {
-    Follow,
-    /// The pane starts at this log index.
-    From(Index),
-}
-
 /// The severity of a message, which decides its color.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
@@ -72,11 +63,4 @@ pub struct Toast {
     pub tone: Tone,
     /// The expiry time, in milliseconds of real time.
     pub until_ms: u64,
-}
-
-/// Returns a rectangle of at most the given size, centered in `area`.
-#[must_use]
-pub fn middle(area: Rect, columns: u16, rows: u16) -> Rect {
-    let (width, height) = (columns.min(area.width), rows.min(area.height));
-    Rect { x: area.x + (area.width - width) / 2, y: area.y + (area.height - height) / 2, width, height }
 }

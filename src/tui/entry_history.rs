@@ -7,26 +7,26 @@ use crate::model::{ClusterView, LogEntry};
 use crate::raft::{Digest, Index, NodeId, Term};
 
 /// The maximum number of entries whose command or timestamps are kept.
-const TOLD_MAX: usize = 2_000;
+const MAX_ENTRIES: usize = 2_000;
 
 /// The most uncommitted entries that are remembered.
 const UNCOMMITTED_MAX: usize = 256;
 
 /// Log indexes in ascending order, each with the cluster time in microseconds at which it was
 /// reached.
-type Reached = VecDeque<(Index, u64)>;
+type IndexTimes = VecDeque<(Index, u64)>;
 
-fn reach(log: &mut Reached, index: Index, at_us: u64) {
+fn record_index(log: &mut IndexTimes, index: Index, at_us: u64) {
     if log.back().is_none_or(|(last, _)| *last < index) {
         log.push_back((index, at_us));
-        if log.len() > TOLD_MAX {
+        if log.len() > MAX_ENTRIES {
             log.pop_front();
         }
     }
 }
 
 /// Returns when the log reached `index`, or `None` if the console did not observe that moment.
-fn reached_us(log: &Reached, index: Index) -> Option<u64> {
+fn reached_us(log: &IndexTimes, index: Index) -> Option<u64> {
     let place = log.partition_point(|(reached, _)| *reached < index);
     let (reached, at_us) = log.get(place)?;
     (place > 0 || *reached == index).then_some(*at_us)
@@ -34,17 +34,17 @@ fn reached_us(log: &Reached, index: Index) -> Option<u64> {
 
 /// The timestamps and commands of the most recent log entries that this console observed.
 #[derive(Clone, Debug, Default)]
-pub struct ToldEntries {
+pub struct EntryHistory {
     /// When the leader's commit index advanced.
-    commits: Reached,
+    commits: IndexTimes,
     /// Sanitized client commands, each with the time at which it was first applied.
     commands: VecDeque<(Index, u64, String)>,
     /// The leader's term. When the term changes, data about uncommitted entries is discarded.
     term: Option<Term>,
     /// When the leader's last log index advanced.
-    proposed: Reached,
+    proposed: IndexTimes,
     /// When each node's durable index advanced, according to the leader.
-    on_disk: BTreeMap<NodeId, Reached>,
+    on_disk: BTreeMap<NodeId, IndexTimes>,
     /// Hashes of the leader's log up to selected indexes.
     chains: VecDeque<(Index, Digest)>,
     /// Entries that a node reported before they were committed. They are kept so that a discarded
@@ -52,16 +52,16 @@ pub struct ToldEntries {
     uncommitted: VecDeque<(NodeId, LogEntry)>,
 }
 
-impl ToldEntries {
+impl EntryHistory {
     /// Records that the leader has committed up to `index`.
     pub fn committed(&mut self, index: Index, at_us: u64) {
-        reach(&mut self.commits, index, at_us);
+        record_index(&mut self.commits, index, at_us);
     }
 
     /// Records that a client's command was applied.
     pub fn applied(&mut self, index: Index, at_us: u64, command: String) {
         self.commands.push_back((index, at_us, command));
-        if self.commands.len() > TOLD_MAX {
+        if self.commands.len() > MAX_ENTRIES {
             self.commands.pop_front();
         }
     }
@@ -113,25 +113,26 @@ impl ToldEntries {
             self.chains.retain(|(index, _)| *index <= status.commit);
         }
         let at_us = leader.reported_us;
-        reach(&mut self.proposed, status.last.index, at_us);
-        reach(self.on_disk.entry(leader.id).or_default(), status.durable, at_us);
+        record_index(&mut self.proposed, status.last.index, at_us);
+        record_index(self.on_disk.entry(leader.id).or_default(), status.durable, at_us);
         for follower in leader.followers.iter().flatten() {
             let Some(has) = follower.match_index else { continue };
-            reach(self.on_disk.entry(follower.id).or_default(), has, at_us);
+            record_index(self.on_disk.entry(follower.id).or_default(), has, at_us);
         }
         let known = self.chains.back().map_or(Index::ZERO, |(index, _)| *index);
         let mut new: Vec<_> = own.facts.hashes.iter().map(|(position, chain)| (position.index, *chain)).collect();
         new.retain(|(index, _)| *index > known);
         new.sort_unstable_by_key(|(index, _)| *index);
         self.chains.extend(new);
-        let too_many = self.chains.len().saturating_sub(TOLD_MAX);
+        let too_many = self.chains.len().saturating_sub(MAX_ENTRIES);
         self.chains.drain(..too_many);
     }
 
     /// Returns the history as it was known at `now_us`.
     #[must_use]
     pub fn until(&self, now_us: u64) -> Self {
-        let until = |log: &Reached| log.iter().take_while(|(_, at_us)| *at_us <= now_us).copied().collect::<Reached>();
+        let until =
+            |log: &IndexTimes| log.iter().take_while(|(_, at_us)| *at_us <= now_us).copied().collect::<IndexTimes>();
         let proposed = until(&self.proposed);
         let last = proposed.back().map_or(Index::ZERO, |(index, _)| *index);
         Self {

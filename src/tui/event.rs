@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::answers::TerminalFact;
-use super::drills::DrillNews;
+use super::input::TerminalReply;
+use super::panels::drills::DrillUpdate;
 use crate::model::{ClusterView, Observation};
 
 /// An event that updates the dashboard's state.
@@ -17,7 +17,7 @@ pub enum UiEvent {
     /// Text was pasted. Pasted text never triggers key bindings.
     Paste(String),
     /// The terminal replied to a startup query.
-    Terminal(TerminalFact),
+    Terminal(TerminalReply),
     /// The terminal was resized.
     Resize {
         width: u16,
@@ -32,7 +32,7 @@ pub enum UiEvent {
     /// A cluster event occurred, or an operation was answered.
     Observed(Observation),
     /// The running drill made progress or finished.
-    Drill(DrillNews),
+    Drill(DrillUpdate),
     /// The active theme changed.
     ThemeChanged {
         name: String,
@@ -67,14 +67,14 @@ pub enum MouseAction {
 /// A key with its modifiers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key {
-    pub code: Code,
+    pub code: KeyCode,
     pub ctrl: bool,
     pub alt: bool,
 }
 
 /// Keys that a terminal can report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Code {
+pub enum KeyCode {
     /// A character key, with Shift already applied.
     Char(char),
     Enter,
@@ -100,27 +100,27 @@ pub enum Code {
 impl Key {
     /// Returns a key without Control or Alt.
     #[must_use]
-    pub const fn plain(code: Code) -> Self {
+    pub const fn plain(code: KeyCode) -> Self {
         Self { code, ctrl: false, alt: false }
     }
 
     /// Returns whether the key inserts a character in a text field.
     #[must_use]
     pub const fn is_text(self) -> bool {
-        matches!(self, Self { code: Code::Char(_), ctrl: false, alt: false })
+        matches!(self, Self { code: KeyCode::Char(_), ctrl: false, alt: false })
     }
 
     /// Returns whether ordinary terminals can send this key distinctly from all other keys.
     #[must_use]
     pub fn can_arrive(self) -> bool {
         match self.code {
-            Code::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
+            KeyCode::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
             // Alt is sent as ESC, and ESC followed by one of these characters starts a control
             // sequence.
-            Code::Char(c) => !(c.is_control() || self.alt && "[]OPX^_".contains(c)),
-            Code::Enter | Code::Backspace => !self.ctrl,
-            Code::Esc | Code::Tab | Code::BackTab => !self.ctrl && !self.alt,
-            Code::F(number) => (1..=12).contains(&number),
+            KeyCode::Char(c) => !(c.is_control() || (self.alt && "[]OPX^_".contains(c))),
+            KeyCode::Enter | KeyCode::Backspace => !self.ctrl,
+            KeyCode::Esc | KeyCode::Tab | KeyCode::BackTab => !self.ctrl && !self.alt,
+            KeyCode::F(number) => (1..=12).contains(&number),
             _ => true,
         }
     }
@@ -128,26 +128,26 @@ impl Key {
     /// Returns the key that writes `c`.
     #[must_use]
     pub const fn char(c: char) -> Self {
-        Self::plain(Code::Char(c))
+        Self::plain(KeyCode::Char(c))
     }
 }
 
-const NAMED: [(&str, Code); 15] = [
-    ("space", Code::Char(' ')),
-    ("enter", Code::Enter),
-    ("esc", Code::Esc),
-    ("tab", Code::Tab),
-    ("shift-tab", Code::BackTab),
-    ("backspace", Code::Backspace),
-    ("delete", Code::Delete),
-    ("up", Code::Up),
-    ("down", Code::Down),
-    ("left", Code::Left),
-    ("right", Code::Right),
-    ("home", Code::Home),
-    ("end", Code::End),
-    ("pgup", Code::PageUp),
-    ("pgdn", Code::PageDown),
+const NAMED: [(&str, KeyCode); 15] = [
+    ("space", KeyCode::Char(' ')),
+    ("enter", KeyCode::Enter),
+    ("esc", KeyCode::Esc),
+    ("tab", KeyCode::Tab),
+    ("shift-tab", KeyCode::BackTab),
+    ("backspace", KeyCode::Backspace),
+    ("delete", KeyCode::Delete),
+    ("up", KeyCode::Up),
+    ("down", KeyCode::Down),
+    ("left", KeyCode::Left),
+    ("right", KeyCode::Right),
+    ("home", KeyCode::Home),
+    ("end", KeyCode::End),
+    ("pgup", KeyCode::PageUp),
+    ("pgdn", KeyCode::PageDown),
 ];
 
 impl fmt::Display for Key {
@@ -162,9 +162,9 @@ impl fmt::Display for Key {
             return f.write_str(name);
         }
         match self.code {
-            Code::Char(c) if c.is_control() => write!(f, "that key"),
-            Code::Char(c) => write!(f, "{c}"),
-            Code::F(number) => write!(f, "f{number}"),
+            KeyCode::Char(c) if c.is_control() => write!(f, "that key"),
+            KeyCode::Char(c) => write!(f, "{c}"),
+            KeyCode::F(number) => write!(f, "f{number}"),
             _ => write!(f, "that key"),
         }
     }
@@ -191,8 +191,12 @@ impl FromStr for Key {
             _ => {}
         }
         let lower = text.to_ascii_lowercase().replace('+', "-");
-        let aliases =
-            [("escape", Code::Esc), ("return", Code::Enter), ("pageup", Code::PageUp), ("pagedown", Code::PageDown)];
+        let aliases = [
+            ("escape", KeyCode::Esc),
+            ("return", KeyCode::Enter),
+            ("pageup", KeyCode::PageUp),
+            ("pagedown", KeyCode::PageDown),
+        ];
         if let Some((_, code)) = NAMED.iter().chain(&aliases).find(|(name, _)| *name == lower) {
             return Ok(Self::plain(*code));
         }
@@ -200,7 +204,7 @@ impl FromStr for Key {
         match (chars.next(), chars.next()) {
             (Some(c), None) => Ok(Self::char(c)),
             (Some('f' | 'F'), Some(_)) => match lower.trim_start_matches('f').parse() {
-                Ok(number) => Ok(Self::plain(Code::F(number))),
+                Ok(number) => Ok(Self::plain(KeyCode::F(number))),
                 Err(_) => Err(NotAKey(text.to_owned())),
             },
             _ => Err(NotAKey(text.to_owned())),

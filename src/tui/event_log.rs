@@ -9,7 +9,7 @@ use crate::model::narrate::Vain;
 use crate::raft::{NodeId, Term};
 
 /// How many events are kept.
-pub const EVENTS_KEPT: usize = 4000;
+pub const MAX_EVENTS: usize = 4000;
 
 /// A line of the events pane. All of its text is sanitized.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,65 +79,46 @@ impl Routine {
 
 /// Commits or applies less than this many microseconds apart are merged, so that a load does not
 /// bury other events.
-const ROUTINE_US: u64 = 300_000;
+const MERGE_WINDOW_US: u64 = 300_000;
 
 /// The merge window for failed election attempts, which repeat after each election timeout.
-const VAIN_US: u64 = 1_000_000;
+const ELECTION_MERGE_WINDOW_US: u64 = 1_000_000;
 
 /// How many recent lines are searched for a merge candidate. This allows a few lines per node.
-const BETWEEN_MAX: usize = 32;
+const MERGE_LOOKBACK: usize = 32;
 
 /// A bounded log of events that drops its oldest lines.
 #[derive(Clone, Debug, Default)]
-pub struct Events {
+pub struct EventLog {
     /// The lines, the oldest first.
     pub lines: VecDeque<EventLine>,
     /// The serial number of the next line.
     pub next_serial: u64,
     /// The scroll position and selection, or `None` to follow the newest events.
-    pub at: Option<EventsAt>,
+    pub at: Option<EventCursor>,
     /// The journal events from before this session that `lines` already includes.
     pub before: Arc<Before>,
     /// Disables the size limit. A replay sets this, because its recording is already bounded.
     pub keeps_all: bool,
 }
 
-/// Two branches of a simulation, from the moment at which they differ.
-#[derive(Clone, Debug, Default)]
-pub struct BranchComparison {
-    pub names: [String; 2],
-    /// The events of each branch, the oldest first.
-    pub lines: [Vec<EventLine>; 2],
-}
-
-impl BranchComparison {
-    #[must_use]
-    pub fn of(names: [String; 2], events: [&Events; 2]) -> Self {
-        let is_same = |(one, other): &(&EventLine, &EventLine)| (one.at_us, &one.text) == (other.at_us, &other.text);
-        let same = events[0].lines.iter().zip(&events[1].lines).take_while(is_same).count();
-        let milestones =
-            |events: &Events| events.lines.iter().skip(same).filter(|line| line.milestone.is_some()).cloned().collect();
-        Self { names, lines: events.map(milestones) }
-    }
-}
-
 /// A position in the event log that stays fixed as new events arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EventsAt {
+pub struct EventCursor {
     /// Serial number of the top line.
     pub top: u64,
     /// Serial number of the selected line.
     pub selected: u64,
 }
 
-impl Events {
+impl EventLog {
     /// Appends a line and assigns its serial number.
     ///
     /// A recurring event is merged into a recent line of the same kind, unless a non-recurring
     /// event came in between.
     pub fn push(&mut self, line: EventLine) {
         if let Some(routine) = line.routine {
-            let within = if routine.is_work() { ROUTINE_US } else { VAIN_US };
+            let within = if routine.is_work() { MERGE_WINDOW_US } else { ELECTION_MERGE_WINDOW_US };
             let joins = |earlier: &&mut EventLine| {
                 earlier.routine == line.routine
                     && earlier.node == line.node
@@ -146,7 +127,7 @@ impl Events {
             let passes = |earlier: &&mut EventLine| {
                 earlier.routine.is_some_and(|earlier| earlier.is_work() || !routine.is_work())
             };
-            let most = if routine.is_work() { 2 } else { BETWEEN_MAX };
+            let most = if routine.is_work() { 2 } else { MERGE_LOOKBACK };
             let recent = self.lines.iter_mut().rev().take_while(passes).take(most);
             if let Some(earlier) = recent.into_iter().find(joins) {
                 (earlier.times, earlier.last_us) = (earlier.times + 1, line.at_us);
@@ -160,9 +141,9 @@ impl Events {
         }
         self.lines.push_back(EventLine { serial: self.next_serial, ..line });
         self.next_serial += 1;
-        if self.lines.len() > EVENTS_KEPT && !self.keeps_all {
+        if self.lines.len() > MAX_EVENTS && !self.keeps_all {
             // A long load must not push the milestones out.
-            let oldest = self.lines.iter().take(EVENTS_KEPT / 2).position(|line| line.milestone.is_none());
+            let oldest = self.lines.iter().take(MAX_EVENTS / 2).position(|line| line.milestone.is_none());
             self.lines.remove(oldest.unwrap_or(0));
         }
         if let (Some(at), Some(oldest)) = (self.at.as_mut(), self.lines.front()) {
@@ -177,7 +158,7 @@ impl Events {
         let known = self.lines.iter().take_while(|line| line.earlier).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);
         self.lines.drain(..known);
-        let room = EVENTS_KEPT.saturating_sub(self.lines.len());
+        let room = MAX_EVENTS.saturating_sub(self.lines.len());
         for line in earlier.into_iter().rev().take(room) {
             self.lines.push_front(line);
         }
@@ -206,4 +187,10 @@ impl Events {
         // Going back in time leaves gaps in the serial numbers.
         self.lines.get(self.lines.binary_search_by_key(&serial, |line| line.serial).ok()?)
     }
+}
+
+/// Returns an event's cluster time, which is negative for events before this session.
+#[must_use]
+pub fn event_time_us(line: &EventLine) -> i64 {
+    if line.earlier { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }
 }

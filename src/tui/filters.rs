@@ -32,38 +32,8 @@ pub const COLUMNS: [&str; 25] = [
     "reads",
 ];
 
-/// The order of the nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NodeOrder {
-    #[default]
-    Id,
-    /// The leader, then nodes that are missing or not trusted, then the others.
-    TroubleFirst,
-    /// Sorted by lag, largest first.
-    Lag,
-}
-
-impl NodeOrder {
-    /// Returns the label shown in the table's frame, which is empty for the default order.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Id => "",
-            Self::TroubleFirst => "by health",
-            Self::Lag => "by lag",
-        }
-    }
-
-    /// Returns the next sort order in the cycle.
-    #[must_use]
-    pub const fn next(self) -> Self {
-        match self {
-            Self::Id => Self::TroubleFirst,
-            Self::TroubleFirst => Self::Lag,
-            Self::Lag => Self::Id,
-        }
-    }
-}
+/// The maximum number of pins per pane. A further pin replaces the oldest.
+pub(crate) const PINS_MAX: usize = 3;
 
 /// What is to be shown in the panes; empty: everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,7 +53,7 @@ pub struct Pins {
 
 /// Returns whether `text` contains every word of `filter`, ignoring case.
 #[must_use]
-pub fn fits(filter: &str, text: &str) -> bool {
+pub fn matches_filter(filter: &str, text: &str) -> bool {
     let text = text.to_lowercase();
     filter.split_whitespace().all(|word| text.contains(&word.to_lowercase()))
 }

@@ -9,7 +9,7 @@ use crate::model::{ClusterView, SentMessage};
 use crate::raft::{Index, MessageKind, NodeId};
 
 /// The minimum and maximum duration of a message's animation, in milliseconds of real time.
-const SEEN_MS: (u64, u64) = (400, 1_200);
+const ANIMATION_MS: (u64, u64) = (400, 1_200);
 /// The duration of a lost message's animation.
 const LOST_MS: u64 = 900;
 /// The duration of the animation of a sampled heartbeat or load entry.
@@ -95,7 +95,7 @@ impl Flights {
     fn begin(&mut self, view: &ClusterView, from: NodeId, message: SentMessage, confirmed: Option<Index>) {
         let is_quiet = is_quiet(&message, confirmed);
         let is_reply = message.kind == MessageKind::AppendEntriesReply;
-        let is_stream = is_quiet || view.load.is_some() && (is_reply || message.kind == MessageKind::AppendEntries);
+        let is_stream = is_quiet || (view.load.is_some() && (is_reply || message.kind == MessageKind::AppendEntries));
         let is_sampled =
             |flight: &Flight| (flight.from, flight.message.to, flight.is_quiet) == (from, message.to, is_quiet);
         if is_stream && (is_reply || message.due_us.is_none() || self.drawn.iter().any(is_sampled)) {
@@ -104,7 +104,7 @@ impl Flights {
         let lasts_ms = match message.due_us {
             None => LOST_MS,
             Some(_) if is_stream => SAMPLE_MS,
-            Some(due_us) => real_ms(view, due_us.saturating_sub(message.sent_us)).clamp(SEEN_MS.0, SEEN_MS.1),
+            Some(due_us) => real_ms(view, due_us.saturating_sub(message.sent_us)).clamp(ANIMATION_MS.0, ANIMATION_MS.1),
         };
         if self.drawn.len() >= FLIGHTS_MAX {
             self.drawn.pop_front();
@@ -139,9 +139,9 @@ fn sent(view: &ClusterView) -> impl Iterator<Item = (NodeId, SentMessage)> {
 /// Returns whether a message is a heartbeat, or a reply that confirms nothing beyond `confirmed`.
 fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
     message.kind == MessageKind::Heartbeat
-        || message.kind == MessageKind::AppendEntriesReply
+        || (message.kind == MessageKind::AppendEntriesReply
             && message.is_success != Some(false)
-            && message.index <= confirmed
+            && message.index <= confirmed)
 }
 
 /// Converts microseconds of cluster time to milliseconds of real time.

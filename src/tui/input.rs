@@ -5,21 +5,22 @@
 //! fragment acts as a key. A lone ESC counts as the Esc key only after a short timeout. An
 //! unterminated sequence also times out, so it cannot block the keyboard.
 
-use super::answers::{self, TerminalFact};
-use super::event::{Code, Key, Mouse, MouseAction, UiEvent};
+use std::time::Duration;
+
+use super::event::{Key, KeyCode, Mouse, MouseAction, UiEvent};
 
 /// How long to wait after ESC for the rest of a sequence.
-const ESCAPE_MS: u64 = 100;
+const ESCAPE_TIMEOUT_MS: u64 = 100;
 
 /// How long after a reported Esc key the following bytes may still be parsed as a delayed sequence.
-const LATE_MS: u64 = 1_000;
+const LATE_SEQUENCE_MS: u64 = 1_000;
 
 /// The maximum pause within an escape sequence, and the maximum duration of a sequence.
-const SILENCE_MS: u64 = 1_000;
-const SEQUENCE_MS: u64 = 5_000;
+const SEQUENCE_IDLE_MS: u64 = 1_000;
+const SEQUENCE_TIMEOUT_MS: u64 = 5_000;
 
 /// The maximum pause within a paste, and the maximum paste size. Excess bytes are dropped.
-const PASTE_SILENCE_MS: u64 = 5_000;
+const PASTE_IDLE_MS: u64 = 5_000;
 const PASTE_MAX: usize = 1 << 20;
 
 /// The maximum number of bytes kept from an OSC or DCS string.
@@ -30,9 +31,19 @@ const PASTE_END: &[u8] = b"\x1b[201~";
 
 const ESC: u8 = 0x1b;
 
+/// The queries sent to the terminal at startup, because SSH forwards little more than `TERM`.
+///
+/// They ask for the background color, for synchronized output (DEC mode 2026), and for the cursor
+/// position after two ambiguous-width symbols, which are then erased. Every terminal answers the
+/// last query, so that reply marks the end. Without replies, the defaults apply.
+pub const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1b[H\x1b[K\x1b[c";
+
+/// How long the first frame waits for the terminal's replies, which decide the colors.
+pub const REPLY_TIMEOUT: Duration = Duration::from_millis(150);
+
 /// The parser's position within an escape sequence.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-enum Within {
+enum ParseState {
     #[default]
     Nothing,
     /// Inside a multi-byte UTF-8 character.
@@ -56,8 +67,8 @@ enum Within {
 
 /// An incremental parser for terminal input.
 #[derive(Debug, Default)]
-pub struct TerminalInput {
-    within: Within,
+pub struct InputParser {
+    within: ParseState,
     begun_ms: u64,
     last_ms: u64,
     /// When a lone ESC was last reported as the Esc key.
@@ -68,7 +79,7 @@ pub struct TerminalInput {
     asked: bool,
 }
 
-impl TerminalInput {
+impl InputParser {
     /// Creates a parser that expects replies to the startup queries, including a cursor position
     /// report.
     #[must_use]
@@ -89,11 +100,11 @@ impl TerminalInput {
     #[must_use]
     pub fn due_ms(&self) -> Option<u64> {
         match self.within {
-            Within::Nothing => None,
-            Within::Escape | Within::TwoEscapes => Some(self.last_ms + ESCAPE_MS),
-            _ if self.maybe.is_some() => Some(self.last_ms + ESCAPE_MS),
-            Within::Paste(_) => Some(self.last_ms + PASTE_SILENCE_MS),
-            _ => Some((self.last_ms + SILENCE_MS).min(self.begun_ms + SEQUENCE_MS)),
+            ParseState::Nothing => None,
+            ParseState::Escape | ParseState::TwoEscapes => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
+            _ if self.maybe.is_some() => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
+            ParseState::Paste(_) => Some(self.last_ms + PASTE_IDLE_MS),
+            _ => Some((self.last_ms + SEQUENCE_IDLE_MS).min(self.begun_ms + SEQUENCE_TIMEOUT_MS)),
         }
     }
 
@@ -104,21 +115,21 @@ impl TerminalInput {
         }
         let within = std::mem::take(&mut self.within);
         match (self.maybe.take(), within) {
-            (Some(byte), _) => events.push(key(Code::Char(char::from(byte)))),
-            (None, Within::TwoEscapes) => {
+            (Some(byte), _) => events.push(key(KeyCode::Char(char::from(byte)))),
+            (None, ParseState::TwoEscapes) => {
                 self.escaped_ms = Some(now_ms);
-                events.extend([key(Code::Esc), key(Code::Esc)]);
+                events.extend([key(KeyCode::Esc), key(KeyCode::Esc)]);
             }
-            (None, Within::Escape) => {
+            (None, ParseState::Escape) => {
                 self.escaped_ms = Some(now_ms);
-                events.push(key(Code::Esc));
+                events.push(key(KeyCode::Esc));
             }
-            (None, Within::Paste(text)) => events.extend(pasted(&text)),
+            (None, ParseState::Paste(text)) => events.extend(paste_event(&text)),
             (None, _) => {}
         }
     }
 
-    fn begin(&mut self, within: Within, now_ms: u64) {
+    fn begin(&mut self, within: ParseState, now_ms: u64) {
         (self.within, self.begun_ms) = (within, now_ms);
     }
 
@@ -126,57 +137,59 @@ impl TerminalInput {
         // Another byte has arrived, so the ambiguous byte was part of a sequence.
         self.maybe = None;
         match std::mem::take(&mut self.within) {
-            Within::Nothing => self.first(byte, now_ms, events),
-            Within::Character { left, mut bytes } => {
+            ParseState::Nothing => self.first(byte, now_ms, events),
+            ParseState::Character { left, mut bytes } => {
                 if byte & 0xc0 != 0x80 {
                     return self.first(byte, now_ms, events);
                 }
                 bytes.push(byte);
                 if left > 1 {
-                    self.within = Within::Character { left: left - 1, bytes };
+                    self.within = ParseState::Character { left: left - 1, bytes };
                 } else if let Some(c) = str::from_utf8(&bytes).ok().and_then(|text| text.chars().next()) {
                     match c {
                         // These are C1 control codes, encoded as UTF-8.
                         '\u{80}'..='\u{9f}' => self.control(c as u8, now_ms),
-                        c => events.push(key(Code::Char(c))),
+                        c => events.push(key(KeyCode::Char(c))),
                     }
                 }
             }
-            Within::Escape => self.after_escape(byte, now_ms, events),
-            Within::TwoEscapes => self.after_two_escapes(byte, now_ms, events),
-            Within::Csi(bytes) => self.csi(bytes, byte, now_ms, events),
+            ParseState::Escape => self.after_escape(byte, now_ms, events),
+            ParseState::TwoEscapes => self.after_two_escapes(byte, now_ms, events),
+            ParseState::Csi(bytes) => self.csi(bytes, byte, now_ms, events),
             // Konsole and old GNOME terminals put modifiers here: `ESC O 2 P`.
-            Within::Ss3 if byte.is_ascii_digit() || byte == b';' => self.within = Within::Ss3,
-            Within::Ss3 => events.extend(match byte {
-                b'P'..=b'S' => Some(key(Code::F(1 + byte - b'P'))),
-                b'M' => Some(key(Code::Enter)),
+            ParseState::Ss3 if byte.is_ascii_digit() || byte == b';' => self.within = ParseState::Ss3,
+            ParseState::Ss3 => events.extend(match byte {
+                b'P'..=b'S' => Some(key(KeyCode::F(1 + byte - b'P'))),
+                b'M' => Some(key(KeyCode::Enter)),
                 byte => arrow(byte).map(key),
             }),
-            Within::Mouse(left) => self.within = if left > 1 { Within::Mouse(left - 1) } else { Within::Nothing },
-            Within::Text { escaped, mut text } => match byte {
+            ParseState::Mouse(left) => {
+                self.within = if left > 1 { ParseState::Mouse(left - 1) } else { ParseState::Nothing }
+            }
+            ParseState::Text { escaped, mut text } => match byte {
                 0x18 | 0x1a => {}
-                0x07 => events.extend(said(&text)),
-                b'\\' if escaped => events.extend(said(&text)),
-                ESC => self.within = Within::Text { escaped: true, text },
+                0x07 => events.extend(parse_control_string(&text)),
+                b'\\' if escaped => events.extend(parse_control_string(&text)),
+                ESC => self.within = ParseState::Text { escaped: true, text },
                 // The text was cut off by another sequence.
                 byte if escaped && self.introduce(byte, now_ms) => {}
                 _ => {
                     if text.len() < TEXT_MAX {
                         text.push(byte);
                     }
-                    self.within = Within::Text { escaped: false, text };
+                    self.within = ParseState::Text { escaped: false, text };
                 }
             },
-            Within::Paste(mut text) => {
+            ParseState::Paste(mut text) => {
                 text.push(byte);
                 if text.ends_with(PASTE_END) {
                     text.truncate(text.len() - PASTE_END.len());
-                    events.extend(pasted(&text));
+                    events.extend(paste_event(&text));
                 } else {
                     if text.len() > PASTE_MAX + PASTE_END.len() {
                         text.remove(PASTE_MAX);
                     }
-                    self.within = Within::Paste(text);
+                    self.within = ParseState::Paste(text);
                 }
             }
         }
@@ -184,9 +197,9 @@ impl TerminalInput {
 
     fn after_escape(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         match byte {
-            ESC => self.begin(Within::TwoEscapes, now_ms),
+            ESC => self.begin(ParseState::TwoEscapes, now_ms),
             // The Linux console sends Shift-Tab as ESC followed by Tab.
-            b'\t' => events.push(key(Code::BackTab)),
+            b'\t' => events.push(key(KeyCode::BackTab)),
             _ if self.introduce(byte, now_ms) => {}
             _ => {
                 // ESC followed by a character means Alt with that character.
@@ -201,14 +214,14 @@ impl TerminalInput {
 
     fn after_two_escapes(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         if !matches!(byte, b'[' | b'O') {
-            events.push(key(Code::Esc));
+            events.push(key(KeyCode::Esc));
         }
         self.after_escape(byte, now_ms, events);
     }
 
     /// Handles a byte outside any sequence.
     fn first(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
-        let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_MS);
+        let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
         if late && self.introduce(byte, now_ms) {
             // This is either a key pressed after Esc, or the rest of a slow sequence. Among the
             // bytes that start a sequence, only `P` is also a bound key.
@@ -216,14 +229,14 @@ impl TerminalInput {
             return;
         }
         match byte {
-            ESC => self.begin(Within::Escape, now_ms),
-            b'\r' => events.push(key(Code::Enter)),
-            b'\t' => events.push(key(Code::Tab)),
-            0x7f => events.push(key(Code::Backspace)),
+            ESC => self.begin(ParseState::Escape, now_ms),
+            b'\r' => events.push(key(KeyCode::Enter)),
+            b'\t' => events.push(key(KeyCode::Tab)),
+            0x7f => events.push(key(KeyCode::Backspace)),
             0 => events.push(ctrl(' ')),
             0x01..=0x1a => events.push(ctrl(char::from(byte - 1 + b'a'))),
             0x1c..=0x1f => events.push(ctrl(char::from(byte - 0x1c + b'4'))),
-            b' '..=b'~' => events.push(key(Code::Char(char::from(byte)))),
+            b' '..=b'~' => events.push(key(KeyCode::Char(char::from(byte)))),
             0x80..=0x9f => self.control(byte, now_ms),
             0xc2..=0xf4 => {
                 let left = match byte {
@@ -231,7 +244,7 @@ impl TerminalInput {
                     0xe0..=0xef => 2,
                     _ => 3,
                 };
-                self.begin(Within::Character { left, bytes: vec![byte] }, now_ms);
+                self.begin(ParseState::Character { left, bytes: vec![byte] }, now_ms);
             }
             // The remaining bytes cannot start a UTF-8 character.
             _ => {}
@@ -247,9 +260,9 @@ impl TerminalInput {
     /// sequence.
     fn introduce(&mut self, byte: u8, now_ms: u64) -> bool {
         let within = match byte {
-            b'[' => Within::Csi(Vec::new()),
-            b'O' => Within::Ss3,
-            b']' | b'P' | b'X' | b'^' | b'_' => Within::Text { escaped: false, text: vec![byte] },
+            b'[' => ParseState::Csi(Vec::new()),
+            b'O' => ParseState::Ss3,
+            b']' | b'P' | b'X' | b'^' | b'_' => ParseState::Text { escaped: false, text: vec![byte] },
             _ => return false,
         };
         self.begin(within, now_ms);
@@ -259,38 +272,38 @@ impl TerminalInput {
     fn csi(&mut self, mut bytes: Vec<u8>, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         bytes.push(byte);
         match byte {
-            ESC => self.begin(Within::Escape, now_ms),
+            ESC => self.begin(ParseState::Escape, now_ms),
             0x18 | 0x1a => {}
             // rxvt ends shifted keys with `$`. In a report, `$` follows two numbers and is not the
             // end.
             b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
-            b'[' if bytes.len() == 1 => self.within = Within::Csi(bytes),
-            b'A'..=b'E' if bytes == [b'[', byte] => events.push(key(Code::F(1 + byte - b'A'))),
-            b'M' if bytes.len() == 1 => self.within = Within::Mouse(3),
-            b'~' if bytes == b"200~" => self.begin(Within::Paste(Vec::new()), now_ms),
-            0x40..=0x7e => match answers::of_sequence(&bytes).filter(|_| self.asked) {
+            b'[' if bytes.len() == 1 => self.within = ParseState::Csi(bytes),
+            b'A'..=b'E' if bytes == [b'[', byte] => events.push(key(KeyCode::F(1 + byte - b'A'))),
+            b'M' if bytes.len() == 1 => self.within = ParseState::Mouse(3),
+            b'~' if bytes == b"200~" => self.begin(ParseState::Paste(Vec::new()), now_ms),
+            0x40..=0x7e => match parse_csi_reply(&bytes).filter(|_| self.asked) {
                 Some(fact) => {
-                    self.asked = fact != TerminalFact::End;
+                    self.asked = fact != TerminalReply::End;
                     events.push(UiEvent::Terminal(fact));
                 }
-                None => events.extend(sequence(&bytes)),
+                None => events.extend(parse_csi_input(&bytes)),
             },
-            _ => self.within = Within::Csi(bytes),
+            _ => self.within = ParseState::Csi(bytes),
         }
     }
 }
 
 /// Parses a completed control string. Returns `None` unless the string replies to a startup query.
-fn said(text: &[u8]) -> Option<UiEvent> {
-    text.strip_prefix(b"]").and_then(answers::of_command).map(UiEvent::Terminal)
+fn parse_control_string(text: &[u8]) -> Option<UiEvent> {
+    text.strip_prefix(b"]").and_then(parse_osc_reply).map(UiEvent::Terminal)
 }
 
 /// Parses the bytes after `ESC [` as a key or mouse event. Returns `None` for terminal reports.
-fn sequence(bytes: &[u8]) -> Option<UiEvent> {
+fn parse_csi_input(bytes: &[u8]) -> Option<UiEvent> {
     let (end, parameters) = bytes.split_last()?;
     if let Some((b'<', numbers)) = parameters.split_first() {
-        return (*end == b'M').then(|| mouse(numbers)).flatten();
+        return (*end == b'M').then(|| parse_mouse(numbers)).flatten();
     }
     // Keys have only numeric parameters. Anything else is a terminal report.
     if !parameters.iter().all(|byte| byte.is_ascii_digit() || b";:".contains(byte)) {
@@ -306,24 +319,24 @@ fn sequence(bytes: &[u8]) -> Option<UiEvent> {
     }
     let (mut modifiers, first) = (number(1, 0), number(0, 0));
     let code = match end {
-        b'Z' => Code::BackTab,
-        b'P' | b'Q' | b'S' if first <= 1 => Code::F(1 + end - b'P'),
+        b'Z' => KeyCode::BackTab,
+        b'P' | b'Q' | b'S' if first <= 1 => KeyCode::F(1 + end - b'P'),
         // With parameters, `R` is a cursor position report instead of F3.
-        b'R' if parameters.is_empty() => Code::F(3),
+        b'R' if parameters.is_empty() => KeyCode::F(3),
         b'~' if first == 27 => {
             modifiers = number(1, 0);
             character(number(2, 0))?
         }
         b'~' => match first {
-            1 | 7 => Code::Home,
-            4 | 8 => Code::End,
-            3 => Code::Delete,
-            5 => Code::PageUp,
-            6 => Code::PageDown,
-            11..=15 => Code::F(first as u8 - 10),
-            17..=21 => Code::F(first as u8 - 11),
-            23..=26 => Code::F(first as u8 - 12),
-            2 => Code::Other,
+            1 | 7 => KeyCode::Home,
+            4 | 8 => KeyCode::End,
+            3 => KeyCode::Delete,
+            5 => KeyCode::PageUp,
+            6 => KeyCode::PageDown,
+            11..=15 => KeyCode::F(first as u8 - 10),
+            17..=21 => KeyCode::F(first as u8 - 11),
+            23..=26 => KeyCode::F(first as u8 - 12),
+            2 => KeyCode::Other,
             _ => return None,
         },
         b'u' => character(first)?,
@@ -331,12 +344,12 @@ fn sequence(bytes: &[u8]) -> Option<UiEvent> {
         _ => return None,
     };
     let held = modifiers.saturating_sub(1);
-    let code = if code == Code::Tab && held & 1 == 1 { Code::BackTab } else { code };
+    let code = if code == KeyCode::Tab && held & 1 == 1 { KeyCode::BackTab } else { code };
     Some(UiEvent::Key(Key { code, ctrl: held & 4 == 4, alt: held & 2 == 2 }))
 }
 
 /// Parses an SGR mouse report, which holds the button and a one-based cell position.
-fn mouse(numbers: &[u8]) -> Option<UiEvent> {
+fn parse_mouse(numbers: &[u8]) -> Option<UiEvent> {
     let mut numbers = str::from_utf8(numbers).ok()?.split(';').map(|number| number.parse::<u16>().ok());
     let (button, column, row) = (numbers.next()??, numbers.next()??, numbers.next()??);
     let action = match button {
@@ -351,38 +364,111 @@ fn mouse(numbers: &[u8]) -> Option<UiEvent> {
 }
 
 /// Returns the key for a Unicode code point.
-fn character(number: u32) -> Option<Code> {
+fn character(number: u32) -> Option<KeyCode> {
     match char::from_u32(number)? {
-        '\r' => Some(Code::Enter),
-        '\t' => Some(Code::Tab),
-        '\u{1b}' => Some(Code::Esc),
-        '\u{7f}' => Some(Code::Backspace),
+        '\r' => Some(KeyCode::Enter),
+        '\t' => Some(KeyCode::Tab),
+        '\u{1b}' => Some(KeyCode::Esc),
+        '\u{7f}' => Some(KeyCode::Backspace),
         c if c.is_control() || ('\u{e000}'..='\u{f8ff}').contains(&c) => None,
-        c => Some(Code::Char(c)),
+        c => Some(KeyCode::Char(c)),
     }
 }
 
-const fn arrow(byte: u8) -> Option<Code> {
+const fn arrow(byte: u8) -> Option<KeyCode> {
     match byte {
-        b'A' => Some(Code::Up),
-        b'B' => Some(Code::Down),
-        b'C' => Some(Code::Right),
-        b'D' => Some(Code::Left),
-        b'H' => Some(Code::Home),
-        b'F' => Some(Code::End),
+        b'A' => Some(KeyCode::Up),
+        b'B' => Some(KeyCode::Down),
+        b'C' => Some(KeyCode::Right),
+        b'D' => Some(KeyCode::Left),
+        b'H' => Some(KeyCode::Home),
+        b'F' => Some(KeyCode::End),
         _ => None,
     }
 }
 
-const fn key(code: Code) -> UiEvent {
+const fn key(code: KeyCode) -> UiEvent {
     UiEvent::Key(Key::plain(code))
 }
 
 const fn ctrl(c: char) -> UiEvent {
-    UiEvent::Key(Key { code: Code::Char(c), ctrl: true, alt: false })
+    UiEvent::Key(Key { code: KeyCode::Char(c), ctrl: true, alt: false })
 }
 
-fn pasted(text: &[u8]) -> Option<UiEvent> {
+fn paste_event(text: &[u8]) -> Option<UiEvent> {
     let text = String::from_utf8_lossy(text);
     (!text.is_empty()).then(|| UiEvent::Paste(text.replace("\r\n", "\n").replace('\r', "\n")))
+}
+
+/// The terminal's reply to a startup query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TerminalReply {
+    /// The brightness of the terminal's background.
+    Background { is_light: bool },
+    /// The terminal can buffer a frame until the frame is complete.
+    SynchronizedOutput,
+    /// Ambiguous-width symbols take two columns, so only ASCII output stays aligned.
+    WideSigns,
+    /// No more replies will follow.
+    End,
+}
+
+/// Parses an OSC reply, given the bytes between `ESC ]` and the terminator.
+#[must_use]
+pub fn parse_osc_reply(text: &[u8]) -> Option<TerminalReply> {
+    let color = str::from_utf8(text).ok()?.strip_prefix("11;")?;
+    let parts = color.strip_prefix("rgb:").or_else(|| color.strip_prefix("rgba:"))?;
+    let mut parts = parts.split('/').map(|part| {
+        let most = 16_u32.checked_pow(u32::try_from(part.len()).ok()?)?.checked_sub(1).filter(|most| *most > 0)?;
+        Some(f64::from(u32::from_str_radix(part, 16).ok()?) / f64::from(most))
+    });
+    let (red, green, blue) = (parts.next()??, parts.next()??, parts.next()??);
+    Some(TerminalReply::Background { is_light: 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.5 })
+}
+
+/// Parses a CSI reply, given the bytes after `ESC [`. Returns `None` for other sequences.
+#[must_use]
+pub fn parse_csi_reply(bytes: &[u8]) -> Option<TerminalReply> {
+    match bytes {
+        // Synchronized output is enabled, or can be enabled.
+        b"?2026;1$y" | b"?2026;2$y" => Some(TerminalReply::SynchronizedOutput),
+        // The cursor is in column 5, so each of the two test symbols took two columns.
+        b"1;5R" => Some(TerminalReply::WideSigns),
+        [b'?', .., b'c'] => Some(TerminalReply::End),
+        _ => None,
+    }
+}
+
+/// Reads the background brightness from `COLORFGBG`, which some terminals set instead of replying.
+#[must_use]
+pub fn parse_colorfgbg(colorfgbg: &str) -> Option<TerminalReply> {
+    let background: u8 = colorfgbg.rsplit(';').next()?.parse().ok()?;
+    Some(TerminalReply::Background { is_light: matches!(background, 7 | 9..=15) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn background_reply_is_classified_at_any_precision() {
+        let is_light = |text: &str| match parse_osc_reply(text.as_bytes()) {
+            Some(TerminalReply::Background { is_light }) => Some(is_light),
+            _ => None,
+        };
+        for light in ["11;rgb:ffff/ffff/ffff", "11;rgb:fd/f6/e3", "11;rgba:ffff/ffff/dddd/ffff", "11;rgb:f/f/f"] {
+            assert_eq!(is_light(light), Some(true), "{light}");
+        }
+        for dark in ["11;rgb:0000/0000/0000", "11;rgb:28/28/28", "11;rgb:0000/2b2b/3636"] {
+            assert_eq!(is_light(dark), Some(false), "{dark}");
+        }
+        for neither in
+            ["11;?", "10;rgb:ffff/ffff/ffff", "11;rgb:ffff/ffff", "11;rgb://", "11;rgb:fffffffff/0/0", "11;rgb:x/y/z"]
+        {
+            assert_eq!(is_light(neither), None, "{neither}");
+        }
+        assert_eq!(parse_colorfgbg("0;15"), Some(TerminalReply::Background { is_light: true }));
+        assert_eq!(parse_colorfgbg("15;default;0"), Some(TerminalReply::Background { is_light: false }));
+        assert_eq!(parse_colorfgbg("15;default"), None);
+    }
 }

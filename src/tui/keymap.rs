@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use super::action::{Action, BrowseAction, Context, Row, TABLE};
+use super::action::{Action, Binding, BrowseAction, Context, TABLE};
 use super::event::Key;
 use crate::util::text::{nearest, sanitize_str};
 
@@ -29,12 +29,12 @@ impl Default for Keymap {
     }
 }
 
-fn clash(one: &Row, other: &Row) -> bool {
+fn share_context(one: &Binding, other: &Binding) -> bool {
     one.context == other.context || [one.context, other.context].contains(&Context::Everywhere)
 }
 
 /// Normalizes a key sequence to the spelling of the action table.
-fn normal(keys: &str) -> Result<String, String> {
+fn normalize(keys: &str) -> Result<String, String> {
     let parts: Vec<String> = keys
         .split_whitespace()
         .map(|key| key.parse::<Key>().map(|key| key.to_string()))
@@ -60,10 +60,11 @@ impl Keymap {
                 let meant = meant.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
                 return Err(wrong(format!("unknown action `{}`: {meant}", sanitize_str(name))));
             };
-            let keys = keys.iter().map(|keys| normal(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
+            let keys = keys.iter().map(|keys| normalize(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
             let taken = changed.iter().find_map(|(other, theirs)| {
                 let key = keys.iter().find(|key| theirs.contains(key))?;
-                clash(&TABLE[at], &TABLE[*other]).then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
+                share_context(&TABLE[at], &TABLE[*other])
+                    .then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
             });
             if let Some(why) = taken {
                 return Err(wrong(why));
@@ -72,7 +73,7 @@ impl Keymap {
         }
         for (at, keys) in &changed {
             for (other, theirs) in map.0.iter_mut().enumerate() {
-                if clash(&TABLE[*at], &TABLE[other]) {
+                if share_context(&TABLE[*at], &TABLE[other]) {
                     theirs.retain(|key| !keys.iter().any(|taken| taken == key));
                 }
             }
@@ -100,7 +101,7 @@ impl Keymap {
                      or alt"
                 ));
             }
-            self.rows().filter(|(other, _)| clash(row, other)).find_map(|(other, theirs)| {
+            self.rows().filter(|(other, _)| share_context(row, other)).find_map(|(other, theirs)| {
                 let name = other.name;
                 if theirs.is_empty() && other.keys.contains(&binding.as_ref()) && !changed.contains(&name) {
                     return Some(format!(
@@ -116,19 +117,19 @@ impl Keymap {
         })
     }
 
-    fn rows(&self) -> impl Iterator<Item = (&'static Row, &[Cow<'static, str>])> {
+    fn rows(&self) -> impl Iterator<Item = (&'static Binding, &[Cow<'static, str>])> {
         TABLE.iter().zip(self.0.iter().map(Vec::as_slice))
     }
 
     /// Returns the keys of an action.
     #[must_use]
-    pub fn keys(&self, row: &Row) -> &[Cow<'static, str>] {
+    pub fn keys(&self, row: &Binding) -> &[Cow<'static, str>] {
         self.rows().find(|(known, _)| known.name == row.name).map_or(&[], |(_, keys)| keys)
     }
 
     /// Returns the keys of an action as hints and the help show them.
     #[must_use]
-    pub fn shown(&self, row: &Row) -> Cow<'static, str> {
+    pub fn shown(&self, row: &Binding) -> Cow<'static, str> {
         let keys = self.keys(row);
         if keys.iter().eq(row.keys.iter()) {
             Cow::Borrowed(row.shown)
@@ -149,8 +150,9 @@ impl Keymap {
     pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
         let is_typed = key.is_text() && matches!(context, Context::Prompt | Context::Form);
-        let here =
-            || self.rows().filter(|(row, _)| row.context == context || row.context == Context::Everywhere && !is_typed);
+        let here = || {
+            self.rows().filter(|(row, _)| row.context == context || (row.context == Context::Everywhere && !is_typed))
+        };
         if let Some((row, _)) = here().find(|(_, keys)| keys.iter().any(|keys| *keys == wanted)) {
             return KeyMatch::Action(row.action);
         }
@@ -166,7 +168,7 @@ impl Keymap {
 
     /// Returns the keys that can follow a prefix, and their actions.
     #[must_use]
-    pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Row)> {
+    pub fn continuations(&self, context: Context, prefix: Key) -> Vec<(Key, &'static Binding)> {
         let prefix = format!("{prefix} ");
         let mut found = Vec::new();
         for (row, keys) in self.rows().filter(|(row, _)| [context, Context::Everywhere].contains(&row.context)) {

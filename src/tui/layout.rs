@@ -3,15 +3,41 @@
 //! Drawing, scrolling and mouse handling all use these areas, so they agree. Every area lies within
 //! the screen, and panels keep their positions within a size class.
 
-use crate::model::{Hosting, NodeView};
 use ratatui::layout::Rect;
 
 use super::elements::Pane;
 use super::state::State;
+use crate::model::{Hosting, NodeView};
+
+/// The minimum terminal width and height for each layout feature.
+const SINGLE: (u16, u16) = (40, 10);
+const FULL: (u16, u16) = (60, 16);
+const BOXED: (u16, u16) = (100, 30);
+const DETAIL: (u16, u16) = (100, 32);
+const SIDE: (u16, u16) = (150, 36);
+
+/// The minimum number of free rows for showing the detail panel.
+const DETAIL_ROWS: u16 = 10;
+/// The height of the tour panel, including its frame.
+const TOUR_ROWS: u16 = 5;
+/// The height of the headline, including its margins.
+const HEADLINE: u16 = 7;
+/// The height at which most of a node's details fit.
+const DETAIL_FULL: u16 = 14;
+/// The minimum and maximum height of the diagram when another pane is below it.
+const DIAGRAM_ROWS: (u16, u16) = (14, 32);
+/// The minimum and preferred height of the events pane below the diagram, including its frame.
+const EVENTS_ROWS: (u16, u16) = (5, 8);
+/// The width of the node table's main columns, assuming short names and numbers.
+const TABLE_COLUMNS: u16 = 62;
+/// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
+const ALL_NODES_UP_TO: u16 = 9;
+/// The minimum height of the events pane below a row of panels.
+const EVENTS_BELOW: u16 = 14;
 
 /// The size class of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
+pub enum SizeClass {
     /// Below 40x10: one line.
     Line,
     /// Below 60x16: one pane and the verdict.
@@ -23,7 +49,7 @@ pub enum Class {
 /// The area of each panel. Panels with an empty area are not drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Areas {
-    pub class: Class,
+    pub class: SizeClass,
     /// Whether panes have a full border instead of only a top line.
     pub boxed: bool,
     /// The first header line, which shows the leader and the number of running nodes.
@@ -55,40 +81,14 @@ pub struct Areas {
     pub hints: Rect,
 }
 
-/// The minimum terminal width and height for each layout feature.
-const SINGLE: (u16, u16) = (40, 10);
-const FULL: (u16, u16) = (60, 16);
-const BOXED: (u16, u16) = (100, 30);
-const DETAIL: (u16, u16) = (100, 32);
-const SIDE: (u16, u16) = (150, 36);
-
-/// The minimum number of free rows for showing the detail panel.
-const DETAIL_ROWS: u16 = 10;
-/// The height of the tour panel, including its frame.
-const TOUR_ROWS: u16 = 5;
-/// The height of the headline, including its margins.
-const HEADLINE: u16 = 7;
-/// The height at which most of a node's details fit.
-const DETAIL_FULL: u16 = 14;
-/// The minimum and maximum height of the diagram when another pane is below it.
-const PICTURE_ROWS: (u16, u16) = (14, 32);
-/// The minimum and preferred height of the events pane below the diagram, including its frame.
-const EVENTS_ROWS: (u16, u16) = (5, 8);
-/// The width of the node table's main columns, assuming short names and numbers.
-const TABLE_COLUMNS: u16 = 62;
-/// Up to this many nodes, the table shows every node, even if that takes rows from the log pane.
-const ALL_NODES_UP_TO: u16 = 9;
-/// The minimum height of the events pane below a row of panels.
-const EVENTS_BELOW: u16 = 14;
-
 /// Computes the panel areas for a screen of the given size.
 #[must_use]
 pub fn areas(width: u16, height: u16, state: &State) -> Areas {
     let none = Rect::ZERO;
     let class = match (width, height) {
-        (w, h) if w < SINGLE.0 || h < SINGLE.1 => Class::Line,
-        (w, h) if w < FULL.0 || h < FULL.1 => Class::Single,
-        _ => Class::Full,
+        (w, h) if w < SINGLE.0 || h < SINGLE.1 => SizeClass::Line,
+        (w, h) if w < FULL.0 || h < FULL.1 => SizeClass::Single,
+        _ => SizeClass::Full,
     };
     let boxed = width >= BOXED.0 && height >= BOXED.1;
     let row = |y: u16| Rect { x: 0, y: y.min(height), width, height: u16::from(y < height) };
@@ -112,7 +112,7 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
         body: none,
         hints: none,
     };
-    if class == Class::Line {
+    if class == SizeClass::Line {
         areas.header = Rect { height: height.min(2), ..row(height.saturating_sub(1) / 2) };
         return areas;
     }
@@ -134,11 +134,11 @@ fn header_rows(state: &State) -> u16 {
 
 /// Unless the user has chosen a layout, shows the diagram if the clock is slow enough to watch
 /// messages and the table of nodes still fits.
-pub fn choose(state: &mut State) {
+pub fn apply_automatic(state: &mut State) {
     if state.is_layout_automatic {
         let is_slowed = state.view.pace.is_slow();
         let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
-        state.picture = is_slowed && is_small && fits_picture_and_table(state.width, state.height, state);
+        state.picture = is_slowed && is_small && fits_diagram_and_table(state.width, state.height, state);
     }
 }
 
@@ -147,16 +147,16 @@ fn table_rows(state: &State) -> u16 {
     u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(3)
 }
 
-fn fits_picture_and_table(width: u16, height: u16, state: &State) -> bool {
+fn fits_diagram_and_table(width: u16, height: u16, state: &State) -> bool {
     // The notice and the key hints have one row each.
-    let rows = table_rows(state).saturating_add(PICTURE_ROWS.0 + EVENTS_ROWS.0 + header_rows(state) + 2);
+    let rows = table_rows(state).saturating_add(DIAGRAM_ROWS.0 + EVENTS_ROWS.0 + header_rows(state) + 2);
     width >= BOXED.0 && height >= rows.max(BOXED.1)
 }
 
 /// Returns the heights of the node table and the log pane, leaving enough rows for events.
 fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
     let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
-    let nodes_full = if state.picture { PICTURE_ROWS.0 } else { count.saturating_add(1 + frame) };
+    let nodes_full = if state.picture { DIAGRAM_ROWS.0 } else { count.saturating_add(1 + frame) };
     let log_full = count.saturating_add(1 + frame);
     let events_least = match body {
         _ if state.tour.is_some() => 0,
@@ -166,7 +166,7 @@ fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
     };
     let spare = body.saturating_sub(events_least);
     if nodes_full.saturating_add(log_full) <= spare {
-        let nodes = if state.picture { (spare - log_full).min(PICTURE_ROWS.1) } else { nodes_full };
+        let nodes = if state.picture { (spare - log_full).min(DIAGRAM_ROWS.1) } else { nodes_full };
         (nodes, log_full)
     } else if state.picture && state.focus != Pane::Log {
         (spare, 0)
@@ -185,15 +185,15 @@ impl Areas {
     /// Divides the body among the panes.
     fn place_panes(&mut self, state: &State, height: u16) {
         let (body, width) = (self.body, self.body.width);
-        if self.class == Class::Single || state.zoomed {
+        if self.class == SizeClass::Single || state.zoomed {
             let shows_picture = state.picture && state.focus == Pane::Nodes;
             *if shows_picture { &mut self.picture } else { self.pane_mut(state.focus) } = body;
-            if self.class == Class::Full && !shows_picture {
+            if self.class == SizeClass::Full && !shows_picture {
                 self.enlarge(state);
             }
             return;
         }
-        if state.picture && fits_picture_and_table(width, height, state) {
+        if state.picture && fits_diagram_and_table(width, height, state) {
             return self.below_picture(state);
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 });
@@ -252,7 +252,7 @@ impl Areas {
     /// Stacks the diagram, the node table with the log beside it, and the events.
     fn below_picture(&mut self, state: &State) {
         let (body, table) = (self.body, table_rows(state));
-        let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(PICTURE_ROWS.0, PICTURE_ROWS.1);
+        let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
@@ -376,4 +376,11 @@ pub fn log_end(state: &State) -> u64 {
 #[must_use]
 pub fn digits(number: u64) -> u16 {
     number.checked_ilog10().map_or(1, |log| log as u16 + 1)
+}
+
+/// Returns a rectangle of at most the given size, centered in `area`.
+#[must_use]
+pub fn centered(area: Rect, columns: u16, rows: u16) -> Rect {
+    let (width, height) = (columns.min(area.width), rows.min(area.height));
+    Rect { x: area.x + (area.width - width) / 2, y: area.y + (area.height - height) / 2, width, height }
 }

@@ -10,9 +10,9 @@ use crate::util::units::duration;
 /// Returns the event in plain words, if it is a milestone. `dropped` is the first command among the
 /// entries that the event removes.
 #[must_use]
-pub fn of_event(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dropped: Option<&str>) -> Option<String> {
+pub fn describe(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dropped: Option<&str>) -> Option<String> {
     match &happened.what {
-        ClusterEventKind::Node { node, event } => of_node(view, *node, event, dropped).or_else(|| {
+        ClusterEventKind::Node { node, event } => describe_node_event(view, *node, event, dropped).or_else(|| {
             let is_notable = is_notable(&event.kind) || narrate::severity(happened) == Severity::Error;
             is_notable.then(|| without_reference(sentence).to_owned())
         }),
@@ -29,7 +29,7 @@ pub fn of_event(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dro
 }
 
 /// Returns the milestone text for node events that need different wording from the full event log.
-fn of_node(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str>) -> Option<String> {
+fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped: Option<&str>) -> Option<String> {
     Some(match &event.kind {
         EventKind::Started { epoch, last, quarantined: false, .. } if epoch.0 > 1 => {
             format!("{node} restarts, with its log up to entry {}", last.index)
@@ -71,7 +71,7 @@ fn is_notable(kind: &EventKind) -> bool {
     }
 }
 
-/// Returns the sentence without its reference to the paper or the thesis.
+/// Removes a trailing citation of the Raft paper or thesis.
 fn without_reference(sentence: &str) -> &str {
     let is_reference = |(_, end): &(&str, &str)| end.starts_with('§') || end.starts_with("thesis");
     sentence.rsplit_once(" (").filter(is_reference).map_or(sentence, |(start, _)| start)

@@ -4,43 +4,44 @@
 
 use std::sync::Arc;
 
+use super::action::ReplayAction;
 use super::changes::is_unchanged;
+use super::effect::Effect;
 use super::elements::Tone;
-use super::entry_history::ToldEntries;
+use super::entry_history::EntryHistory;
 use super::event::UiEvent;
-use super::event_log::{EVENTS_KEPT, EventLine, Events};
+use super::event_log::{EventLine, EventLog, MAX_EVENTS, event_time_us};
 use super::flights::Flights;
 use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
-use super::timeline::happened_us;
-use super::update::update;
+use super::update::{update, warn};
 use crate::insight::{self, History};
 use crate::model::grammar::Grammar;
 use crate::model::{Can, Capabilities, ClusterView, Observation, Past};
 use crate::recording::{Record, Recorded, RecordedLayout, Recording};
 
 /// The index of normal speed in [`SPEEDS`].
-const AS_IT_WAS: usize = 4;
+const NORMAL_SPEED: usize = 4;
 
 /// How long a cluster in slow motion may take to start, in milliseconds.
 const STARTUP_MS: u64 = 8_000;
 
-const NO: Can = Can::No("history is read-only");
+const READ_ONLY: Can = Can::No("history is read-only");
 
 /// The capabilities of a replay, which allow no operations.
 pub const CAPABILITIES: Capabilities = Capabilities {
-    crash: NO,
-    restart: NO,
-    pause: NO,
-    links: NO,
-    clock: NO,
-    pace: NO,
-    disks: NO,
-    files: NO,
-    arm: NO,
-    simulation: NO,
-    clients: NO,
-    admin: NO,
+    crash: READ_ONLY,
+    restart: READ_ONLY,
+    pause: READ_ONLY,
+    links: READ_ONLY,
+    clock: READ_ONLY,
+    pace: READ_ONLY,
+    disks: READ_ONLY,
+    files: READ_ONLY,
+    arm: READ_ONLY,
+    simulation: READ_ONLY,
+    clients: READ_ONLY,
+    admin: READ_ONLY,
     is_own: false,
 };
 
@@ -49,8 +50,8 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 pub struct Replay {
     recording: Recording,
     /// All events of the recording.
-    events: Events,
-    told: ToldEntries,
+    events: EventLog,
+    told: EntryHistory,
     past: Arc<Past>,
     /// The layouts of a file, each with the time from which it was shown.
     layouts: Vec<(u64, RecordedLayout)>,
@@ -86,7 +87,7 @@ impl Replay {
             if changes_ms.last() < Some(&recorded.at_ms) && is_change(&state.view, &recorded.record) {
                 changes_ms.push(recorded.at_ms);
             }
-            hear(&mut state, &mut history, recorded.record);
+            apply_record(&mut state, &mut history, recorded.record);
         }
         let State { events, told, view, .. } = state;
         let mut replay = Self::new(recording, events, told, Arc::clone(&view.past), false);
@@ -95,11 +96,11 @@ impl Replay {
         replay
     }
 
-    fn new(recording: Recording, events: Events, told: ToldEntries, past: Arc<Past>, is_live: bool) -> Self {
+    fn new(recording: Recording, events: EventLog, told: EntryHistory, past: Arc<Past>, is_live: bool) -> Self {
         let (first_ms, last_ms) = recording.span_ms();
         let last_us = recording.blocks.last().map_or(0, |block| block.last_us);
         let position =
-            Position { at_ms: last_ms, first_ms, last_ms, last_us, is_playing: false, speed: AS_IT_WAS, is_live };
+            Position { at_ms: last_ms, first_ms, last_ms, last_us, is_playing: false, speed: NORMAL_SPEED, is_live };
         let mut replay = Self {
             recording,
             events,
@@ -155,7 +156,7 @@ impl Replay {
 
     /// Returns all events of the recording, oldest first.
     #[must_use]
-    pub const fn events(&self) -> &Events {
+    pub const fn events(&self) -> &EventLog {
         &self.events
     }
 
@@ -306,16 +307,16 @@ impl Replay {
     /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
     pub fn show(&self, state: &mut State) {
         let view = self.view();
-        let is_over = |line: &&EventLine| happened_us(line) <= view.now_us.cast_signed();
+        let is_over = |line: &&EventLine| event_time_us(line) <= view.now_us.cast_signed();
         let past = || self.events.lines.iter().filter(is_over);
         // As on the live dashboard, drop old routine events before old milestones.
-        let dropped = past().count().saturating_sub(EVENTS_KEPT);
+        let dropped = past().count().saturating_sub(MAX_EVENTS);
         let kept = past().enumerate().filter(|(place, line)| *place >= dropped || line.milestone.is_some());
         let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
         let newest = lines.back().map_or(0, |line| line.serial);
         let at = state.events.at.filter(|at| at.selected <= newest && at.top <= newest);
         state.events =
-            Events { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
+            EventLog { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
         state.told = self.told.until(view.now_us);
         state.flights = Flights::at(&view);
         state.view_at_ms = state.now_ms;
@@ -342,7 +343,7 @@ fn view_in(record: &Record) -> Option<ClusterView> {
 }
 
 /// Applies a record to `state` as if it had arrived from a live session.
-fn hear(state: &mut State, history: &mut History, record: Record) {
+fn apply_record(state: &mut State, history: &mut History, record: Record) {
     match record {
         Record::View(mut view) => {
             history.see(&mut view);
@@ -358,4 +359,32 @@ fn hear(state: &mut State, history: &mut History, record: Record) {
             state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));
         }
     }
+}
+
+pub(crate) fn handle_action(action: ReplayAction) -> Vec<Effect> {
+    vec![Effect::Replay(match action {
+        ReplayAction::GoOn => return vec![Effect::GoOnFromHere],
+        ReplayAction::Back => Seek::Step { forward: false },
+        ReplayAction::Forward => Seek::Step { forward: true },
+        ReplayAction::Earlier => Seek::By(-1_000),
+        ReplayAction::Later => Seek::By(1_000),
+        ReplayAction::MuchEarlier => Seek::By(-10_000),
+        ReplayAction::MuchLater => Seek::By(10_000),
+        ReplayAction::Play => Seek::Play,
+        ReplayAction::Slower => Seek::Speed { faster: false },
+        ReplayAction::Faster => Seek::Speed { faster: true },
+        ReplayAction::First => Seek::First,
+        ReplayAction::Last => Seek::Last,
+    })]
+}
+
+/// Tells the user that history and recordings are read-only.
+pub(crate) fn refuse(state: &mut State) -> Vec<Effect> {
+    let is_live = state.replay.as_ref().is_some_and(|position| position.is_live);
+    let text = if is_live {
+        "history is read-only: F returns to the live view"
+    } else {
+        "this is a recording: it cannot be changed"
+    };
+    warn(state, text)
 }

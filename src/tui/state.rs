@@ -2,42 +2,38 @@
 //!
 //! Pending requests are kept apart from the cluster view, so a request is never shown as a fact.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::action::BrowseAction;
 use super::attachment::Attachment;
-use super::calls::OwnCalls;
-use super::completion::Completions;
-use super::dialog::Dialog;
-use super::drills::{DrillRun, Drills};
-use super::elements::{Detail, LogScroll, Pane, Toast};
-use super::entry_history::ToldEntries;
-use super::event_log::{BranchComparison, Events};
-use super::filters::{Filters, NodeOrder, Pins};
+use super::elements::{Detail, Pane, Toast};
+use super::entry_history::EntryHistory;
+use super::event_log::EventLog;
+use super::filters::{Filters, Pins};
 use super::flights::Flights;
 use super::keymap::Keymap;
-use super::members::MembersDraft;
-use super::menu::Menu;
-use super::partition::Draft;
-use super::places::Seats;
+use super::panels::clients::ClientCalls;
+use super::panels::comparison::BranchComparison;
+use super::panels::diagram::placement::RingOrder;
+use super::panels::dialog::Dialog;
+use super::panels::drills::{DrillRun, DrillsPanel};
+use super::panels::log::LogScroll;
+use super::panels::members::MembersDraft;
+use super::panels::menu::Menu;
+use super::panels::nodes::NodeOrder;
+use super::panels::partition::PartitionDraft;
+use super::panels::presentation::Presentation;
+use super::panels::prompt::Prompt;
+use super::panels::search::{FilteredList, Search};
+use super::panels::timeline::Timeline;
+use super::panels::tour::Tour;
+use super::requests::{PendingOperation, UndoStack};
 use super::seek;
-use super::stage::Presentation;
-use super::timeline::Timeline;
-use super::tour::Tour;
-use super::undo::UndoStack;
-use crate::drill::scene::Show;
 use crate::model::grammar::Grammar;
-use crate::model::{Capabilities, ClusterView, NodeView, Operation, OperationId, RunState, STALE_US, Topic};
+use crate::model::{Capabilities, ClusterView, NodeView, OperationId, RunState, STALE_US, Topic};
 use crate::raft::{Index, NodeId};
 use crate::recording::RecordedLayout;
-
-/// The maximum number of lines in each prompt history.
-pub const HISTORY_KEPT: usize = 200;
-
-/// The load rate used when the prompt is left empty, in commands per second.
-pub const LOAD_RATE: &str = "20";
 
 /// The panel that receives keyboard input.
 #[derive(Clone, Debug)]
@@ -45,16 +41,16 @@ pub enum InputMode {
     Browse,
     Prompt(Prompt),
     /// The partition editor.
-    Partition(Draft),
+    Partition(PartitionDraft),
     /// The members editor.
     Members(MembersDraft),
     /// The timeline of terms, leaders and faults.
     Timeline(Timeline),
     /// The list of drills, or the running drill.
-    Drills(Drills),
-    Help(Help),
+    Drills(DrillsPanel),
+    Help(FilteredList),
     /// The list of Raft groups.
-    Groups(Help),
+    Groups(FilteredList),
     /// A scrollable detail page.
     Detail {
         of: Detail,
@@ -63,107 +59,6 @@ pub enum InputMode {
     },
     /// A modal dialog.
     Dialog(Dialog),
-}
-
-/// The purpose of a prompt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PromptKind {
-    /// A command for the state machine.
-    Submit,
-    /// A key to read.
-    Read,
-    /// A load rate in commands per second.
-    Load,
-    Command,
-    /// A filter for the focused pane.
-    Filter,
-}
-
-impl PromptKind {
-    /// All prompt kinds. Each has its own history.
-    pub const ALL: [Self; 5] = [Self::Submit, Self::Read, Self::Load, Self::Command, Self::Filter];
-
-    /// Returns the label shown before the input.
-    #[must_use]
-    pub const fn label(self) -> &'static str {
-        match self {
-            Self::Submit => "submit",
-            Self::Read => "read",
-            Self::Load => "load, writes per second",
-            Self::Command => ":",
-            Self::Filter => "filter",
-        }
-    }
-
-    /// Returns example input, shown while the line is empty.
-    #[must_use]
-    pub fn placeholder(self, grammar: Grammar) -> Cow<'static, str> {
-        match self {
-            Self::Submit => grammar.commands().command_examples().join(" | ").into(),
-            Self::Read => grammar.commands().query_examples().first().copied().unwrap_or_default().into(),
-            Self::Load => LOAD_RATE.into(),
-            Self::Command => "crash leader | partition 1,2/3,4,5 | delay n3>n5 80ms | loss n2 20% | heal".into(),
-            Self::Filter => "words: n3 votes | follower down".into(),
-        }
-    }
-
-    /// Returns the index of this kind's history.
-    #[must_use]
-    pub const fn slot(self) -> usize {
-        match self {
-            Self::Submit => 0,
-            Self::Read => 1,
-            Self::Load => 2,
-            Self::Command => 3,
-            Self::Filter => 4,
-        }
-    }
-}
-
-/// The state of the open prompt.
-#[derive(Clone, Debug)]
-pub struct Prompt {
-    pub kind: PromptKind,
-    pub input: tui_input::Input,
-    /// The recalled history entry, counted from the newest, or `None` for newly typed text.
-    pub recalled: Option<usize>,
-    /// The typed text, saved while the user browses the history.
-    pub draft: String,
-    /// Why the line could not be run.
-    pub error: Option<String>,
-    /// An invisible character that was typed and dropped. While this is set, the line cannot be
-    /// submitted.
-    pub hidden: Option<char>,
-    /// The current Tab completions. Any other key clears them.
-    pub completions: Option<Completions>,
-}
-
-/// A search within the open page.
-#[derive(Clone, Debug, Default)]
-pub struct Search {
-    pub input: tui_input::Input,
-    /// Whether keys edit the search text. Enter returns them to the page.
-    pub is_typed: bool,
-}
-
-/// The filter and selection of a searchable list.
-#[derive(Clone, Debug, Default)]
-pub struct Help {
-    pub filter: tui_input::Input,
-    /// The index of the selected row among those that match the filter.
-    pub selected: usize,
-}
-
-/// An operation that is not answered yet.
-#[derive(Clone, Debug)]
-pub struct PendingOperation {
-    /// The request id.
-    pub id: OperationId,
-    /// The operation as a sanitized command line.
-    pub line: String,
-    pub operation: Operation,
-    /// The operations that undo this one, if it is a fault.
-    pub undo: Vec<Operation>,
 }
 
 /// Everything that the screen depends on.
@@ -195,7 +90,7 @@ pub struct State {
     pub is_layout_automatic: bool,
     /// Messages on their way in it.
     pub flights: Flights,
-    pub seats: Seats,
+    pub seats: RingOrder,
     /// Whether messages move.
     pub motion: bool,
     /// The tour for newcomers, while it is on.
@@ -219,11 +114,11 @@ pub struct State {
     pub log: LogScroll,
     /// The entry that was moved to.
     pub entry: Option<Index>,
-    pub told: ToldEntries,
-    pub events: Events,
+    pub told: EntryHistory,
+    pub events: EventLog,
     /// Numbers and moments that were marked in the timeline.
     pub marks: Vec<(u64, i64)>,
-    pub calls: OwnCalls,
+    pub calls: ClientCalls,
     /// The drill that was started here, until its report was seen.
     pub drill: Option<DrillRun>,
     /// What was asked and is not answered.
@@ -288,7 +183,7 @@ impl State {
             is_layout_automatic: false,
             flights: Flights::default(),
             motion: true,
-            seats: Seats::default(),
+            seats: RingOrder::default(),
             selects_leader: false,
             shows_all_events: false,
             comparison: BranchComparison::default(),
@@ -301,10 +196,10 @@ impl State {
             columns: Vec::new(),
             log: LogScroll::Follow,
             entry: None,
-            told: ToldEntries::default(),
-            events: Events::default(),
+            told: EntryHistory::default(),
+            events: EventLog::default(),
             marks: Vec::new(),
-            calls: OwnCalls::default(),
+            calls: ClientCalls::default(),
             drill: None,
             asked: Vec::new(),
             undo: UndoStack::default(),
@@ -430,10 +325,4 @@ impl State {
     pub fn selected_node(&self) -> Option<&NodeView> {
         self.view.node(self.selected)
     }
-}
-
-/// Returns the running presentation, if it is on screen.
-#[must_use]
-pub fn shown(state: &State) -> Option<&Show> {
-    state.stage.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
 }

@@ -26,16 +26,16 @@ use rustix::io::Errno;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::answers::QUESTIONS;
 use super::event::UiEvent;
-use super::input::TerminalInput;
+use super::glyphs;
+use super::input::{InputParser, STARTUP_QUERIES};
 use crate::util::codec::base64;
 
 /// Whether the terminal is in raw mode and needs to be restored.
-static TAKEN: AtomicBool = AtomicBool::new(false);
+static IS_RAW: AtomicBool = AtomicBool::new(false);
 
 /// Whether mouse capture is enabled.
-static MOUSE: AtomicBool = AtomicBool::new(false);
+static HAS_MOUSE: AtomicBool = AtomicBool::new(false);
 
 /// The markers for synchronized output. The terminal displays everything between them at once.
 const FRAME_BEGINS: &str = "\x1b[?2026h";
@@ -48,7 +48,7 @@ const MOUSE_OFF: &str = "\x1b[?1006l\x1b[?1002l";
 /// The terminal in raw mode. Dropping this restores the terminal.
 pub struct Screen {
     terminal: Terminal<CrosstermBackend<BufWriter<Stdout>>>,
-    keys: Option<Keys>,
+    keys: Option<InputReader>,
     /// The last frame drawn, or `None` if the terminal's contents are unknown.
     shown: Option<Buffer>,
     /// Whether the terminal supports synchronized output.
@@ -64,10 +64,11 @@ impl Screen {
         let terminal = made.inspect_err(|_| restore())?;
         let mut out = io::stdout();
         // Without UTF-8 the symbols are never drawn, so their width need not be measured.
-        let has_unicode = super::glyphs::has_unicode(|name| std::env::var(name).ok());
-        let questions: String = QUESTIONS.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
+        let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
+        let questions: String =
+            STARTUP_QUERIES.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
         out.write_all(questions.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
-        let keys = Keys::open(TerminalInput::of_asked()).inspect_err(|_| restore())?;
+        let keys = InputReader::open(InputParser::of_asked()).inspect_err(|_| restore())?;
         Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false })
     }
 
@@ -78,7 +79,7 @@ impl Screen {
 
     /// Enables or disables mouse capture.
     pub fn use_mouse(&mut self, is_used: bool) -> io::Result<()> {
-        if MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
+        if HAS_MOUSE.swap(is_used, Ordering::SeqCst) != is_used {
             let mut out = io::stdout();
             out.write_all(if is_used { MOUSE_ON } else { MOUSE_OFF }.as_bytes())?;
             out.flush()?;
@@ -142,7 +143,7 @@ impl Screen {
     /// Restores the terminal and suspends the process until the shell resumes it.
     pub fn suspend(&mut self) -> io::Result<()> {
         self.keys = None;
-        let has_mouse = MOUSE.load(Ordering::SeqCst);
+        let has_mouse = HAS_MOUSE.load(Ordering::SeqCst);
         restore();
         // Stop the whole process group, as Ctrl-Z would, because the shell waits for every process
         // of the job.
@@ -150,7 +151,7 @@ impl Screen {
         // Execution continues here after the shell sends SIGCONT.
         enter()?;
         self.use_mouse(has_mouse)?;
-        self.keys = Some(Keys::open(TerminalInput::default())?);
+        self.keys = Some(InputReader::open(InputParser::default())?);
         stopped.map_err(io::Error::from)?;
         self.forget()
     }
@@ -158,7 +159,7 @@ impl Screen {
 
 /// Delivers input and resize events. A dedicated thread reads the input, so that a busy event loop
 /// cannot make escape sequences time out.
-struct Keys {
+struct InputReader {
     events: UnboundedReceiver<UiEvent>,
     resized: Signal,
     /// Closing this pipe stops the reader thread.
@@ -166,8 +167,8 @@ struct Keys {
     thread: Option<JoinHandle<()>>,
 }
 
-impl Keys {
-    fn open(input: TerminalInput) -> io::Result<Self> {
+impl InputReader {
+    fn open(input: InputParser) -> io::Result<Self> {
         let tty = open_terminal()?;
         let (stopped, stop) = io::pipe()?;
         let (tell, events) = unbounded_channel();
@@ -191,7 +192,7 @@ impl Keys {
     }
 }
 
-impl Drop for Keys {
+impl Drop for InputReader {
     fn drop(&mut self) {
         drop(self.stop.take());
         // Wait for the thread, so that it cannot consume a key meant for the shell. Its reads never
@@ -224,7 +225,7 @@ fn supports_poll(terminal: &io::Stdin) -> bool {
 
 /// Reads input until the `stopped` pipe or the terminal is closed.
 fn read_keys(
-    mut input: TerminalInput,
+    mut input: InputParser,
     tty: &OwnedFd,
     stopped: &PipeReader,
     tell: &UnboundedSender<UiEvent>,
@@ -272,16 +273,16 @@ impl Drop for Screen {
 
 fn enter() -> io::Result<()> {
     enable_raw_mode()?;
-    TAKEN.store(true, Ordering::SeqCst);
+    IS_RAW.store(true, Ordering::SeqCst);
     execute!(io::stdout(), EnterAlternateScreen, EnableBracketedPaste, Hide).inspect_err(|_| restore())
 }
 
 /// Restores the terminal if it is in raw mode. Errors are ignored, because they cannot be
 /// displayed.
 pub fn restore() {
-    if TAKEN.swap(false, Ordering::SeqCst) {
+    if IS_RAW.swap(false, Ordering::SeqCst) {
         let mut out = io::stdout();
-        if MOUSE.swap(false, Ordering::SeqCst) {
+        if HAS_MOUSE.swap(false, Ordering::SeqCst) {
             let _ = out.write_all(MOUSE_OFF.as_bytes());
         }
         let _ = execute!(out, ResetColor, DisableBracketedPaste, LeaveAlternateScreen, Show);

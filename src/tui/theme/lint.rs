@@ -4,15 +4,16 @@ use super::color::{contrast, difference, rgb};
 use super::{Slot, Theme};
 
 /// The minimum WCAG 2 contrast ratios for text and for graphics.
-const LEAST: (f64, f64) = (4.5, 3.0);
+const MIN_CONTRAST: (f64, f64) = (4.5, 3.0);
 /// The `OKLab` distance below which two colors look alike.
-const ALIKE: f64 = 0.055;
+const MIN_DISTANCE: f64 = 0.055;
 
 /// The slots for lines and symbols, which need less contrast than text.
-const SIGNS: [Slot; 5] = [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
+const GRAPHIC_SLOTS: [Slot; 5] =
+    [Slot::Border, Slot::BorderFocus, Slot::TimerRest, Slot::TimerElapsed, Slot::EntryMissing];
 /// The slots whose colors carry meaning. They must differ from each other, from the info color and
 /// from the term colors.
-pub const MEANINGS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
+pub const STATUS_SLOTS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, Slot::Warn, Slot::Ok];
 
 /// Returns one message per readability problem. Only RGB colors are checked, because palette colors
 /// depend on the terminal.
@@ -34,21 +35,24 @@ pub fn lint(theme: &Theme) -> Vec<String> {
         let style = theme.style(slot);
         let Some(fg) = style.fg.and_then(rgb) else { continue };
         match style.bg.and_then(rgb) {
-            Some(bg) => judge(slot.name(), fg, LEAST.0, &[("its own background", bg)]),
+            Some(bg) => judge(slot.name(), fg, MIN_CONTRAST.0, &[("its own background", bg)]),
             // Lines and symbols never appear on the header bar, so skip that background.
-            None if SIGNS.contains(&slot) => judge(slot.name(), fg, LEAST.1, &grounds[..grounds.len().min(3)]),
-            None => judge(slot.name(), fg, LEAST.0, &grounds),
+            None if GRAPHIC_SLOTS.contains(&slot) => {
+                judge(slot.name(), fg, MIN_CONTRAST.1, &grounds[..grounds.len().min(3)])
+            }
+            None => judge(slot.name(), fg, MIN_CONTRAST.0, &grounds),
         }
     }
     for (term, fg) in theme.terms().iter().enumerate().filter_map(|(at, style)| Some((at + 1, style.fg.and_then(rgb)?)))
     {
-        judge(&format!("color {term} of term_cycle"), fg, LEAST.0, &grounds);
+        judge(&format!("color {term} of term_cycle"), fg, MIN_CONTRAST.0, &grounds);
     }
-    let slots = MEANINGS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
+    let slots = STATUS_SLOTS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
     let terms = theme.terms().iter().map(|style| ("a color of term_cycle", *style));
     let colors: Vec<_> = slots.chain(terms).map(|(name, style)| (name, style.fg.and_then(rgb))).collect();
-    for (at, (one, color)) in colors.iter().enumerate().take(MEANINGS.len()) {
-        let is_alike = |other: Option<_>| color.zip(other).is_some_and(|(one, other)| difference(one, other) < ALIKE);
+    for (at, (one, color)) in colors.iter().enumerate().take(STATUS_SLOTS.len()) {
+        let is_alike =
+            |other: Option<_>| color.zip(other).is_some_and(|(one, other)| difference(one, other) < MIN_DISTANCE);
         let alike = colors[at + 1..].iter().filter(|(_, other)| is_alike(*other));
         found.extend(alike.map(|(other, _)| format!("{one} and {other} look alike")));
     }

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 use ratatui::style::{Color, Modifier, Style};
 
+use self::file::{Paint, SlotStyle, ThemeFile, ThemeFileError};
 use crate::util::{input, settings};
-use file::{Paint, SlotStyle, ThemeFile};
 
 /// How many colors the terminal has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -219,7 +219,7 @@ pub enum ThemeError {
     Read { path: String, source: std::io::Error },
     /// The theme file is invalid.
     #[error("{0}")]
-    ThemeFileError(#[from] file::ThemeFileError),
+    ThemeFileError(#[from] ThemeFileError),
     /// The inheritance chain is cyclic or too deep.
     #[error("theme `{0}` has an inheritance cycle, or inherits through more than 8 themes")]
     Circle(String),
@@ -236,7 +236,7 @@ pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
         .collect()
 }
 
-const DEEPEST: usize = 8;
+const MAX_INHERITANCE_DEPTH: usize = 8;
 
 impl Theme {
     /// Loads a theme by path, by the name of a `NAME.toml` file in `folders`, or by built-in name.
@@ -252,7 +252,7 @@ impl Theme {
             {
                 file = built_in;
             }
-            if chain.len() >= DEEPEST || chain.iter().any(|earlier| earlier.source == file.source) {
+            if chain.len() >= MAX_INHERITANCE_DEPTH || chain.iter().any(|earlier| earlier.source == file.source) {
                 return Err(ThemeError::Circle(name));
             }
             next = file.inherits.as_ref().map(|parent| named_in(Path::new(&file.source), parent).0);

@@ -4,42 +4,29 @@
 //! view: they only send requests.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-mod browse;
-pub mod dialog;
-mod drills;
-pub mod groups;
-mod log;
-mod members;
-mod menu;
+pub mod browse;
+mod cluster;
 mod mouse;
-mod observed;
-pub mod overlay;
-mod partition;
-mod prompt;
-mod replay;
-mod search;
-mod stage;
-mod timeline;
-mod tour;
 
-pub use drills::stop_all;
-pub use tour::begin as begin_tour;
-
-use super::action::{self, Action, BrowseAction, Context, GlobalAction};
-use super::dialog::{Dialog, Question};
+use super::action::{self, Action, BrowseAction, Context, GlobalAction, OverlayAction, Requirement};
 use super::effect::Effect;
-use super::elements::{Toast, Tone};
+use super::elements::{Detail, Toast, Tone};
 use super::event::{Key, UiEvent};
 use super::keymap::KeyMatch;
-use super::menu::Menu;
-use super::state::{InputMode, PendingOperation, State};
-use super::{command, layout};
+use super::panels::dialog::{self, Dialog, Question};
+use super::panels::drills::{self, stop_all};
+use super::panels::menu::{self, Menu};
+use super::panels::presentation::{self, active_show};
+use super::panels::{groups, help, members, page, partition, prompt, search, timeline, tour};
+use super::requests::PendingOperation;
+use super::state::{InputMode, State};
+use super::{command, layout, replay};
 use crate::model::{Can, Operation, Pace, Request, SimulationOperation, Topic, impact};
 
 /// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
 /// The longest expected interval between two views of a running cluster.
-const VIEW_WITHIN_MS: u64 = 1_200;
+const MAX_VIEW_INTERVAL_MS: u64 = 1_200;
 /// Keys that arrive this soon after a paste are ignored as leftovers of the paste.
 const PASTE_TAIL_MS: u64 = 50;
 
@@ -56,7 +43,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         UiEvent::Mouse(mouse) => {
             state.selects_leader = false;
-            mouse::act(state, mouse)
+            mouse::handle_mouse(state, mouse)
         }
         UiEvent::Paste(text) => {
             on_paste(state, &text);
@@ -64,7 +51,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         UiEvent::Resize { width, height } => {
             (state.width, state.height) = (width, height);
-            layout::choose(state);
+            layout::apply_automatic(state);
             state.dirty = true;
             Vec::new()
         }
@@ -73,19 +60,19 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             Vec::new()
         }
         UiEvent::View(view) => {
-            observed::on_view(state, view);
+            cluster::on_view(state, view);
             let mut effects = tour::step(state);
-            effects.extend(stage::step(state));
+            effects.extend(presentation::step(state));
             effects
         }
         UiEvent::Observed(observation) => {
-            let mut effects = observed::on_observation(state, observation);
+            let mut effects = cluster::on_observation(state, observation);
             effects.extend(tour::step(state));
-            effects.extend(stage::step(state));
+            effects.extend(presentation::step(state));
             effects
         }
         UiEvent::Drill(news) => {
-            drills::hear(state, news);
+            drills::on_update(state, news);
             Vec::new()
         }
         UiEvent::ThemeChanged { name } => {
@@ -105,7 +92,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
 
 /// Returns the key binding context of an input mode.
 #[must_use]
-pub fn context(mode: &InputMode) -> Context {
+pub fn key_context(mode: &InputMode) -> Context {
     match mode {
         InputMode::Browse => Context::Browse,
         InputMode::Prompt(_) => Context::Prompt,
@@ -120,7 +107,7 @@ pub fn context(mode: &InputMode) -> Context {
 }
 
 fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
-    let context = context(&state.mode);
+    let context = key_context(&state.mode);
     let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_) | InputMode::Groups(_));
     if !typing && state.pasted_at_ms.is_some_and(|at| state.now_ms < at + PASTE_TAIL_MS) {
         return Vec::new();
@@ -129,22 +116,22 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     let has_no_text = matches!(context, Context::Partition | Context::Members | Context::Choice);
     let found = state.keymap.look_up(context, key);
     if found == KeyMatch::Action(Action::Global(GlobalAction::StopAll))
-        || has_no_text && found == KeyMatch::Nothing && state.keymap.means(key, BrowseAction::StopAll)
+        || (has_no_text && found == KeyMatch::Nothing && state.keymap.means(key, BrowseAction::StopAll))
     {
         (state.menu, state.dirty) = (None, true);
         return stop_all(state);
     }
-    if dialog::swallows(state) {
+    if dialog::ignores_input(state) {
         return Vec::new();
     }
     state.dirty = true;
     if let Some(menu) = state.menu.take() {
         return menu::on_key(state, menu, key);
     }
-    if search::takes(state, key) {
+    if search::handle_key(state, key) {
         return Vec::new();
     }
-    let on_stage = matches!(state.mode, InputMode::Browse) && super::state::shown(state).is_some();
+    let on_stage = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
     if on_stage && let KeyMatch::Action(action) = state.keymap.look_up(Context::Stage, key) {
         return perform(state, action, key);
     }
@@ -161,15 +148,15 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
         KeyMatch::Nothing => {
             match &mut state.mode {
                 InputMode::Prompt(_) => prompt::edit(state, key),
-                InputMode::Help(help) | InputMode::Groups(help) => overlay::filter(help, key),
+                InputMode::Help(help) | InputMode::Groups(help) => search::edit_filter(help, key),
                 InputMode::Browse => toast(state, Tone::Warn, format!("{key} does nothing here; ? lists the keys")),
-                InputMode::Detail { .. } => return overlay::other_key(state, key),
+                InputMode::Detail { .. } => return page::on_unbound_key(state, key),
                 InputMode::Dialog(_) => dialog::edit(state, key),
                 InputMode::Partition(_) => {
                     toast(state, Tone::Warn, format!("{key} does nothing here: a-f move, Enter applies, Esc cancels"));
                 }
-                InputMode::Timeline(_) => return overlay::close_for(state, key, Some(Topic::Outage)),
-                InputMode::Drills(_) => return overlay::close_for(state, key, None),
+                InputMode::Timeline(_) => return close_and_forward(state, key, Some(Topic::Outage)),
+                InputMode::Drills(_) => return close_and_forward(state, key, None),
                 InputMode::Members(_) => {
                     let text =
                         format!("{key} does nothing here: a adds, r replaces, x removes, Enter applies, Esc cancels");
@@ -182,9 +169,9 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
 }
 
 /// Performs an action that was chosen by a key, a menu or the help.
-fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
-    let need = action::row(action).map_or(action::Requirement::Nothing, |row| row.need);
-    let is_live = !matches!(action, Action::Replay(_)) && need != action::Requirement::Nothing;
+pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
+    let need = action::binding(action).map_or(Requirement::Nothing, |row| row.need);
+    let is_live = !matches!(action, Action::Replay(_)) && need != Requirement::Nothing;
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
@@ -216,16 +203,16 @@ fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect> {
         Action::Global(GlobalAction::SaveScreen) => vec![Effect::SaveScreen],
         Action::Global(GlobalAction::Redraw) => vec![Effect::Redraw],
         Action::Global(GlobalAction::Suspend) => vec![Effect::Suspend],
-        Action::Browse(action) => browse::act(state, action, key),
-        Action::Prompt(action) => prompt::act(state, action),
-        Action::Partition(action) => partition::act(state, action, key),
-        Action::Members(action) => members::act(state, action, key),
-        Action::Timeline(action) => timeline::act(state, action),
-        Action::Replay(action) => replay::act(action),
-        Action::Drills(action) => drills::act(state, action),
-        Action::Stage(action) => stage::act(state, action, key),
-        Action::Overlay(action) => overlay::act(state, action),
-        Action::Dialog(action) => dialog::act(state, action, key),
+        Action::Browse(action) => browse::handle_action(state, action, key),
+        Action::Prompt(action) => prompt::handle_action(state, action),
+        Action::Partition(action) => partition::handle_action(state, action, key),
+        Action::Members(action) => members::handle_action(state, action, key),
+        Action::Timeline(action) => timeline::handle_action(state, action),
+        Action::Replay(action) => replay::handle_action(action),
+        Action::Drills(action) => drills::handle_action(state, action),
+        Action::Stage(action) => presentation::handle_action(state, action, key),
+        Action::Overlay(action) => handle_overlay_action(state, action),
+        Action::Dialog(action) => dialog::handle_action(state, action, key),
     }
 }
 
@@ -254,7 +241,7 @@ fn on_tick(state: &mut State, now_ms: u64) {
     // because the cluster's clock then triggers the redraw.
     let has_clock = (state.view.pace == Pace::REAL || state.view.pace.is_slow())
         && !state.view.stopped
-        && now_ms < state.view_at_ms + VIEW_WITHIN_MS;
+        && now_ms < state.view_at_ms + MAX_VIEW_INTERVAL_MS;
     if now_ms / 1000 != state.now_ms / 1000 && !has_clock {
         state.dirty = true;
     }
@@ -279,22 +266,22 @@ pub fn toast(state: &mut State, tone: Tone, text: String) {
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     match state.capabilities.simulation {
         Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
-        Can::No(why) => toasted(state, why),
+        Can::No(why) => warn(state, why),
     }
 }
 
 /// Requests an operation triggered by a single key. Faults on an attached cluster need confirmation
 /// first.
-fn ask(state: &mut State, operation: Operation) -> Vec<Effect> {
+pub(crate) fn request(state: &mut State, operation: Operation) -> Vec<Effect> {
     if dialog::preview(state, &operation) {
         return Vec::new();
     }
-    ask_written(state, operation)
+    request_typed(state, operation)
 }
 
 /// Requests an operation that the user submitted with Enter. Only dangerous operations need
 /// confirmation.
-fn ask_written(state: &mut State, operation: Operation) -> Vec<Effect> {
+pub(crate) fn request_typed(state: &mut State, operation: Operation) -> Vec<Effect> {
     if matches!(operation, Operation::Quit) {
         return dialog::quit(state);
     }
@@ -305,7 +292,7 @@ fn ask_written(state: &mut State, operation: Operation) -> Vec<Effect> {
 }
 
 /// Sends an operation without confirmation, and records it as pending.
-fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
+pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     if state.replay.is_some() {
         return replay::refuse(state);
     }
@@ -325,7 +312,30 @@ fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
 }
 
 /// Shows a warning that explains why an action was refused.
-fn toasted(state: &mut State, text: &str) -> Vec<Effect> {
+pub(crate) fn warn(state: &mut State, text: &str) -> Vec<Effect> {
     toast(state, Tone::Warn, text.to_owned());
     Vec::new()
+}
+
+/// Closes the open panel and passes `key` to the main screen. If the key opens the Why page, that
+/// page explains `about`.
+pub(super) fn close_and_forward(state: &mut State, key: Key, about: Option<Topic>) -> Vec<Effect> {
+    (state.mode, state.search) = (InputMode::Browse, None);
+    let effects = on_key(state, key);
+    if matches!(state.mode, InputMode::Detail { of: Detail::Why, .. }) {
+        state.why_about = about;
+    }
+    effects
+}
+
+/// Routes a scrolling, run or close action to the open list or page.
+pub(super) fn handle_overlay_action(state: &mut State, action: OverlayAction) -> Vec<Effect> {
+    let page_size = state.height.saturating_sub(8).max(1);
+    if matches!(state.mode, InputMode::Groups(_)) {
+        groups::handle_action(state, action, page_size.into())
+    } else if matches!(state.mode, InputMode::Help(_)) {
+        help::handle_action(state, action, page_size.into())
+    } else {
+        page::handle_action(state, action, page_size)
+    }
 }

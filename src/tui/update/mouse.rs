@@ -5,19 +5,22 @@
 
 use ratatui::layout::{Position, Rect};
 
-use super::{browse, log, menu, overlay, partition, toast};
 use crate::raft::NodeId;
 use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
-use crate::tui::event::{Code, Key, Mouse, MouseAction};
+use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
 use crate::tui::layout::{self, Areas};
-use crate::tui::menu::Menu;
+use crate::tui::panels::diagram::placement;
+use crate::tui::panels::log::{self, LogColumn};
+use crate::tui::panels::menu::{self, Menu};
+use crate::tui::panels::presentation::active_show;
+use crate::tui::panels::{nodes, partition};
 use crate::tui::state::{InputMode, State};
-use crate::tui::{entries, order, places, state};
+use crate::tui::update::{self, browse, toast};
 
 /// The number of lines scrolled per wheel step.
-const WHEEL: usize = 3;
+const WHEEL_LINES: usize = 3;
 
 /// Toggles mouse capture. Without capture, the mouse selects text in the terminal.
 pub(super) fn toggle(state: &mut State) -> Vec<Effect> {
@@ -27,7 +30,7 @@ pub(super) fn toggle(state: &mut State) -> Vec<Effect> {
     vec![Effect::Mouse(state.mouse)]
 }
 
-pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
+pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let wheel = match mouse.action {
         MouseAction::Up => Some((BrowseAction::Up, OverlayAction::Up)),
         MouseAction::Down => Some((BrowseAction::Down, OverlayAction::Down)),
@@ -41,21 +44,21 @@ pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
         (InputMode::Partition(_), _) => partition::on_mouse(state, mouse),
         _ if mouse.action == MouseAction::Drag => Vec::new(),
         (InputMode::Help(_) | InputMode::Groups(_) | InputMode::Detail { .. }, Some((_, action))) => {
-            (0..WHEEL).flat_map(|_| overlay::act(state, action)).collect()
+            (0..WHEEL_LINES).flat_map(|_| update::handle_overlay_action(state, action)).collect()
         }
-        (InputMode::Browse, _) if state::shown(state).is_some() => Vec::new(),
+        (InputMode::Browse, _) if active_show(state).is_some() => Vec::new(),
         (InputMode::Browse, wheel) => {
             let areas = layout::areas(state.width, state.height, state);
             let at = Position { x: mouse.column, y: mouse.row };
-            let Some(pane) = pane(&areas, at) else { return Vec::new() };
+            let Some(pane) = pane_at(&areas, at) else { return Vec::new() };
             state.focus = pane;
             match wheel {
-                Some((action, _)) if pane == Pane::Events => {
-                    (0..WHEEL).flat_map(|_| browse::act(state, action, Key::plain(Code::Other))).collect()
-                }
-                Some((action, _)) => browse::act(state, action, Key::plain(Code::Other)),
+                Some((action, _)) if pane == Pane::Events => (0..WHEEL_LINES)
+                    .flat_map(|_| browse::handle_action(state, action, Key::plain(KeyCode::Other)))
+                    .collect(),
+                Some((action, _)) => browse::handle_action(state, action, Key::plain(KeyCode::Other)),
                 None if mouse.action == MouseAction::RightClick => {
-                    if let Some(node) = node(state, &areas, at) {
+                    if let Some(node) = node_at(state, &areas, at) {
                         state.selected = node;
                         state.menu = Some(Menu::of_node(state, Some(at)));
                     }
@@ -68,7 +71,7 @@ pub(super) fn act(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     }
 }
 
-fn pane(areas: &Areas, at: Position) -> Option<Pane> {
+fn pane_at(areas: &Areas, at: Position) -> Option<Pane> {
     let panes = [
         (areas.picture, Pane::Nodes),
         (areas.nodes, Pane::Nodes),
@@ -79,34 +82,34 @@ fn pane(areas: &Areas, at: Position) -> Option<Pane> {
 }
 
 /// Returns the node whose card or row is under the pointer.
-fn node(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
+fn node_at(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
     if areas.picture.contains(at) {
-        return card(state, areas.inner(areas.picture), at);
+        return card_at(state, areas.inner(areas.picture), at);
     }
-    let row = row(areas.inner(areas.nodes), at).filter(|_| areas.nodes.contains(at))?;
-    order::node_rows(state, usize::from(areas.node_rows())).get(row).map(|node| node.id)
+    let row = row_at(areas.inner(areas.nodes), at).filter(|_| areas.nodes.contains(at))?;
+    nodes::visible_nodes(state, usize::from(areas.node_rows())).get(row).map(|node| node.id)
 }
 
 fn click(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     if areas.log.contains(at) {
-        return entry(state, areas, at);
+        return click_entry(state, areas, at);
     }
-    let Some(node) = node(state, areas, at) else { return Vec::new() };
+    let Some(node) = node_at(state, areas, at) else { return Vec::new() };
     if state.selected == node {
-        return browse::act(state, BrowseAction::Open, Key::plain(Code::Other));
+        return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));
     }
     state.selected = node;
     Vec::new()
 }
 
 /// Returns the index of the table row at `at`, not counting the heading.
-fn row(inner: Rect, at: Position) -> Option<usize> {
+fn row_at(inner: Rect, at: Position) -> Option<usize> {
     at.y.checked_sub(inner.y + 1).map(usize::from)
 }
 
-fn card(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
+fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
     let nodes = state.seats.order(&state.view);
-    places::places(places::room(inner), nodes.len())
+    placement::place_nodes(placement::node_area(inner), nodes.len())
         .all()
         .iter()
         .position(|card| card.contains(at))
@@ -115,18 +118,18 @@ fn card(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
 }
 
 /// Selects the entry under the pointer, or opens it if it is already selected.
-fn entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
+fn click_entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     let inner = areas.inner(areas.log);
     let mut left = inner.x + areas.log_label(state);
-    let is_below = |column: &entries::LogColumn| {
+    let is_below = |column: &LogColumn| {
         left += column.width;
         (left - column.width..left).contains(&at.x)
     };
-    let column = entries::columns(state, areas.log_room(state)).into_iter().find(is_below);
+    let column = log::visible_columns(state, areas.log_room(state)).into_iter().find(is_below);
     let Some(index) = column.and_then(|column| column.index) else { return Vec::new() };
     if state.entry.is_some_and(|entry| entry.0 == index) {
-        return browse::act(state, BrowseAction::Open, Key::plain(Code::Other));
+        return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));
     }
-    log::go(state, index);
+    log::select_entry(state, index);
     Vec::new()
 }

@@ -93,13 +93,13 @@ impl Screen {
 
     /// Returns the screen as text, without trailing spaces.
     pub fn picture(&self) -> String {
-        signs(&self.buffer())
+        buffer_text(&self.buffer())
     }
 
     /// Returns the screen as text, followed by one line per run of equally styled cells.
     pub fn picture_and_styles(&self) -> String {
         let buffer = self.buffer();
-        let mut out = signs(&buffer);
+        let mut out = buffer_text(&buffer);
         out += "\n";
         for y in 0..buffer.area.height {
             let style = |x: u16| buffer[(x, y)].style();
@@ -109,7 +109,7 @@ impl Screen {
                 while x < buffer.area.width && style(x) == style(start) {
                     x += 1;
                 }
-                let words = words(style(start));
+                let words = describe_style(style(start));
                 if !words.is_empty() {
                     let text: String = (start..x).map(|x| buffer[(x, y)].symbol()).collect();
                     if !text.trim().is_empty() || words.contains(" on ") {
@@ -144,7 +144,7 @@ pub fn keys(script: &str) -> Vec<Key> {
     keys
 }
 
-fn signs(buffer: &Buffer) -> String {
+fn buffer_text(buffer: &Buffer) -> String {
     let mut out = String::new();
     for y in 0..buffer.area.height {
         let mut line = String::new();
@@ -164,7 +164,7 @@ fn signs(buffer: &Buffer) -> String {
     out
 }
 
-fn words(style: Style) -> String {
+fn describe_style(style: Style) -> String {
     let name = |color: Color| match color {
         Color::Rgb(r, g, b) => format!("#{r:02x}{g:02x}{b:02x}"),
         Color::Indexed(number) => number.to_string(),

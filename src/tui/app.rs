@@ -1,0 +1,584 @@
+//! The event loop, which connects the session, the state and the terminal, and performs all side
+//! effects.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::time::Instant;
+
+use super::branches::Branches;
+use super::current_theme::CurrentTheme;
+use super::drill_task::DrillTask;
+use super::effect::{ClipboardContent, Effect};
+use super::elements::{Detail, Tone};
+use super::event::UiEvent;
+use super::flights::Flights;
+use super::input::{self, TerminalReply};
+use super::panels::presentation::Presentation;
+use super::panels::{drills, groups, page, tour};
+use super::replay::{self, Replay};
+use super::seek::Seek;
+use super::state::{InputMode, State};
+use super::terminal::Screen;
+use super::widgets::text::sanitize;
+use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
+use crate::model::grammar::Grammar;
+use crate::model::{Answer, Observation, RefusalCode, Request};
+use crate::recording::{KEPT_BYTES, KEPT_BYTES_FOR_FILE, Record, RecordedLayout, Recording, SessionRecorder};
+use crate::session::{Session, SessionHandle};
+use crate::util::signals::{self, Signals};
+
+/// The tick interval while the dashboard is idle.
+const SECOND: Duration = Duration::from_secs(1);
+/// The maximum number of observations handled between two frames.
+const MAX_OBSERVATIONS_PER_FRAME: usize = 4096;
+
+/// The maximum delay from a key press to the next frame, whatever the frame rate. Keys within the
+/// delay share a frame.
+const INPUT_FRAME_DELAY: Duration = Duration::from_millis(20);
+/// A frame that takes longer than this to draw indicates a slow terminal.
+const SLOW_FRAME: Duration = Duration::from_millis(50);
+
+/// Shows a recording until the user quits, a signal arrives or the terminal closes.
+pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
+    let session = Session::ended(replay::CAPABILITIES);
+    let mut window = App::open(session, options)?;
+    window.state.gone = true;
+    window.state.is_layout_automatic = window.options.picture.is_none();
+    let mut replay = Replay::of_file(recording, window.state.grammar);
+    replay.skip_startup();
+    window.look_back(replay);
+    layout::apply_automatic(window.shown_mut());
+    let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
+    Ok(window.serve(&mut signals).await)
+}
+
+/// Shows a cluster until the user quits, a signal arrives or the terminal closes. The caller is
+/// responsible for stopping the cluster.
+pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
+    let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
+    let mut window = App::open(session, options)?;
+    window.state.selects_leader = window.state.capabilities.is_own;
+    window.state.stage = Presentation::begin(std::mem::take(&mut window.options.scenes));
+    window.state.picture |= window.state.stage.is_some();
+    window.state.is_layout_automatic = window.options.picture.is_none() && window.state.stage.is_none();
+    layout::apply_automatic(&mut window.state);
+    if let Some(notice) = window.options.attachment.notice.take() {
+        update::toast(&mut window.state, Tone::Warn, sanitize(&notice));
+    }
+    if window.options.tour {
+        tour::begin(&mut window.state);
+    }
+    let ended = window.serve(&mut signals).await;
+    if let Some(file) = window.options.record.take() {
+        window.recorder.recording().save(&file)?;
+        let note = window.recorder.truncation_note();
+        // Restore the terminal before printing the note.
+        drop(window);
+        let _ = note.map(|note| io::Write::write_all(&mut io::stderr(), format!("{note}\n").as_bytes()));
+    }
+    Ok(ended)
+}
+
+/// A replay that is displayed instead of the live state.
+struct ActiveReplay {
+    replay: Replay,
+    state: State,
+    /// When playback last advanced, in milliseconds since the console started.
+    played_ms: u64,
+}
+
+/// The running dashboard, which connects a session to the terminal.
+struct App {
+    session: Session,
+    drills: DrillTask,
+    options: TuiOptions,
+    theme: CurrentTheme,
+    /// The live state, which keeps updating during a replay.
+    state: State,
+    past: Option<Box<ActiveReplay>>,
+    recorder: SessionRecorder,
+    recorded_layout: Option<RecordedLayout>,
+    branches: Branches,
+    screen: Screen,
+    /// Set when the terminal has answered its last startup query, to trigger the first frame.
+    is_answered: bool,
+}
+
+impl App {
+    fn open(session: Session, options: TuiOptions) -> Result<Self, TuiError> {
+        let theme = CurrentTheme::new(&options)?;
+        let (shared, mut session) = SessionHandle::beside_console(session);
+        let drills = DrillTask::new(shared, options.write_report);
+        let first = session.view.borrow_and_update().clone();
+        let mut state = State::new(first, session.capabilities);
+        state.grammar = Grammar::new(session.commands);
+        let variable = |name: &str| std::env::var(name).ok();
+        state.ascii = options.ascii || theme.colours.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable));
+        state.theme.clone_from(&theme.colours.name);
+        state.keymap = options.keymap.clone();
+        state.attachment = options.attachment.clone();
+        state.motion = options.motion;
+        state.picture = options.picture == Some(true);
+        state.columns.clone_from(&options.columns);
+        // Over SSH, leave the mouse to the terminal, because selecting text matters more than
+        // clicking.
+        state.mouse = options.mouse && !is_over_ssh();
+        let mut screen = Screen::take().map_err(TuiError::Terminal)?;
+        screen.use_mouse(state.mouse).map_err(TuiError::Terminal)?;
+        let kept_bytes = if options.record.is_some() { KEPT_BYTES_FOR_FILE } else { KEPT_BYTES };
+        let (past, recorder) = (None, SessionRecorder::new(kept_bytes));
+        let branches = Branches::default();
+        let mut window = Self {
+            session,
+            drills,
+            options,
+            theme,
+            state,
+            past,
+            recorder,
+            recorded_layout: None,
+            branches,
+            screen,
+            is_answered: false,
+        };
+        window.measure();
+        window.warn_of_theme();
+        Ok(window)
+    }
+
+    /// Returns the displayed state, which is either the replay's or the live one.
+    fn shown(&self) -> &State {
+        self.past.as_ref().map_or(&self.state, |past| &past.state)
+    }
+
+    fn shown_mut(&mut self) -> &mut State {
+        self.past.as_mut().map_or(&mut self.state, |past| &mut past.state)
+    }
+
+    /// Displays `replay` instead of the live state.
+    fn look_back(&mut self, replay: Replay) {
+        // Keep the simulation capability, because a simulation can branch from a past moment.
+        let simulation = self.state.capabilities.simulation;
+        let capabilities = crate::model::Capabilities { simulation, ..replay::CAPABILITIES };
+        let mut state = State { capabilities, tour: None, stage: None, drill: None, toast: None, ..self.state.clone() };
+        state.asked.clear();
+        replay.show(&mut state);
+        self.past = Some(Box::new(ActiveReplay { replay, played_ms: state.now_ms, state }));
+    }
+
+    /// Moves within the history, entering or leaving replay mode as needed.
+    fn seek(&mut self, seek: Seek) {
+        if self.past.is_none() {
+            self.look_back(Replay::of_session(&self.state, self.recorder.recording()));
+        }
+        let Some(past) = &mut self.past else { return };
+        let is_live = past.replay.position().is_live;
+        let is_inside = past.replay.seek(seek) && seek != Seek::Last;
+        past.played_ms = past.state.now_ms;
+        past.replay.show(&mut past.state);
+        if is_live && !is_inside {
+            self.return_to_now();
+        }
+    }
+
+    /// Leaves replay mode, keeping the display settings and selection made during the replay.
+    fn return_to_now(&mut self) {
+        let Some(past) = self.past.take() else { return };
+        let State { focus, zoomed, picture, selected, filters, order, ascii, motion, mouse, .. } = past.state;
+        (self.state.focus, self.state.zoomed, self.state.picture, self.state.filters) =
+            (focus, zoomed, picture, filters);
+        self.state.shows_all_events = past.state.shows_all_events;
+        self.state.is_layout_automatic = past.state.is_layout_automatic;
+        (self.state.order, self.state.ascii, self.state.motion, self.state.mouse) = (order, ascii, motion, mouse);
+        if self.state.view.node(selected).is_some() {
+            self.state.selected = selected;
+        }
+        self.state.flights = Flights::default();
+        self.state.dirty = true;
+    }
+
+    /// Advances the replay if it is playing.
+    fn play(&mut self) {
+        let Some(past) = self.past.as_mut().filter(|past| past.replay.position().is_playing) else { return };
+        let passed_ms = past.state.now_ms.saturating_sub(past.played_ms);
+        past.played_ms = past.state.now_ms;
+        let goes_on = past.replay.play(passed_ms);
+        past.replay.show(&mut past.state);
+        if !goes_on && past.replay.position().is_live {
+            self.return_to_now();
+        }
+    }
+
+    /// Adds cluster views and cluster events to the recording.
+    fn record(&mut self, event: &UiEvent) {
+        let record = match event {
+            UiEvent::View(view) if !changes::is_worth_recording(&self.state.view, view) => {
+                return self.recorder.record_idle(self.state.now_ms, view);
+            }
+            UiEvent::View(view) => Record::View(Box::new((**view).clone())),
+            UiEvent::Observed(Observation::Event(event)) => Record::Event((**event).clone()),
+            _ => return,
+        };
+        self.recorder.record(self.state.now_ms, record);
+    }
+
+    /// Records the layout if it has changed.
+    fn record_layout(&mut self) {
+        let layout = self.state.layout();
+        if self.recorded_layout.replace(layout) != Some(layout) {
+            self.recorder.record(self.state.now_ms, Record::Layout(layout));
+        }
+    }
+
+    /// Shows another branch beside the present one, unless the user has opened something else
+    /// meanwhile.
+    fn compare(&mut self, branch: String) {
+        if let (Some(comparison), InputMode::Browse) = (self.branches.compare(branch, &self.state), &self.state.mode) {
+            self.state.comparison = comparison;
+            self.state.mode = InputMode::Detail { of: Detail::Comparison, scroll: 0 };
+        }
+    }
+
+    /// Copies a page or a line to the clipboard.
+    fn copy(&mut self, what: &ClipboardContent) -> Result<(), ExitReason> {
+        if !self.options.clipboard {
+            let why = "copying is off: start with --clipboard (the terminal must support OSC 52)";
+            update::toast(self.shown_mut(), Tone::Warn, String::from(why));
+            return Ok(());
+        }
+        let text = match what {
+            ClipboardContent::Page(of) => page::plain_text(self.shown(), *of, &self.theme.colours),
+            ClipboardContent::Line(line) => line.clone(),
+        };
+        self.screen.copy(&text).map_err(|_| ExitReason::TerminalClosed)?;
+        let told = match text.lines().count() {
+            // The terminal does not confirm a copy, and tmux drops it by default.
+            _ if std::env::var_os("TMUX").is_some() => {
+                "sent to tmux, which copies only with `set -g set-clipboard on`".to_owned()
+            }
+            0 | 1 => format!("copied: {text}"),
+            lines => format!("copied: {lines} lines"),
+        };
+        update::toast(self.shown_mut(), Tone::Info, told);
+        Ok(())
+    }
+
+    /// Saves a screenshot in the working directory.
+    fn save_screen(&mut self) {
+        let Some(buffer) = self.screen.shown() else { return };
+        let forms = [("svg", capture::svg(buffer)), ("ansi", capture::ansi(buffer)), ("txt", capture::text(buffer))];
+        let file = timestamped_path("svg");
+        let written = forms.iter().try_for_each(|(end, text)| std::fs::write(file.with_extension(end), text));
+        let (tone, text) = match written {
+            Ok(()) => (Tone::Info, format!("saved: {}, also as .ansi and .txt", file.display())),
+            Err(error) => (Tone::Bad, format!("the screen was not saved: {}", sanitize(&error.to_string()))),
+        };
+        update::toast(self.shown_mut(), tone, text);
+    }
+
+    /// Saves the recording in the working directory.
+    fn save_recording(&mut self) {
+        let file = timestamped_path("rtd");
+        let (tone, text) = match self.recorder.recording().save(&file) {
+            Ok(()) if let Some(note) = self.recorder.truncation_note() => {
+                (Tone::Warn, format!("saved {}; {note}", file.display()))
+            }
+            Ok(()) => (Tone::Info, format!("saved: raft-tui replay {}", file.display())),
+            Err(error) => (Tone::Bad, sanitize(&error.to_string())),
+        };
+        update::toast(self.shown_mut(), tone, text);
+    }
+
+    /// Runs the event loop until the dashboard exits.
+    async fn serve(&mut self, signals: &mut Signals) -> ExitReason {
+        let is_remote = is_over_ssh();
+        let start = Instant::now();
+        // Delay the first frame, so that the terminal can report its background color.
+        let mut frame_due = start + input::REPLY_TIMEOUT;
+        let mut second = 0;
+        loop {
+            if let Some(groups) = &mut self.options.groups
+                && (self.state.groups.is_none() || groups.has_changed().unwrap_or(false))
+            {
+                groups::replace(&mut self.state, groups.borrow_and_update().clone());
+            }
+            let is_playing = self.past.as_ref().is_some_and(|past| past.replay.position().is_playing);
+            let wake = if self.is_dirty() || self.shown().is_moving() || is_playing {
+                frame_due
+            } else {
+                Instant::now() + until_next_second(start)
+            };
+            let events = tokio::select! {
+                biased;
+                name = signals.next() => return ExitReason::Signal(name),
+                heard = self.screen.next() => match heard {
+                    Some(event) => vec![event],
+                    None => return ExitReason::TerminalClosed,
+                },
+                seen = self.session.observations.recv(), if !self.state.gone => self.drain(seen),
+                changed = self.session.view.changed(), if !self.state.gone => vec![match changed {
+                    Ok(()) => UiEvent::View(self.session.view.borrow_and_update().clone()),
+                    Err(_) => UiEvent::ClusterGone,
+                }],
+                news = self.drills.next() => vec![UiEvent::Drill(news)],
+                () = tokio::time::sleep_until(wake) => Vec::new(),
+            };
+            if matches!(events.first(), Some(UiEvent::Key(_) | UiEvent::Mouse(_) | UiEvent::Resize { .. })) {
+                frame_due = frame_due.min(Instant::now() + INPUT_FRAME_DELAY);
+            }
+            let now_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+            for event in std::iter::once(UiEvent::Tick { now_ms }).chain(events) {
+                if let Err(ended) = self.handle(event) {
+                    return ended;
+                }
+            }
+            if std::mem::take(&mut self.is_answered) {
+                frame_due = frame_due.min(Instant::now());
+            }
+            if now_ms / 1000 != std::mem::replace(&mut second, now_ms / 1000) {
+                self.read_theme_again();
+            }
+            if Instant::now() >= frame_due {
+                self.play();
+            }
+            if self.is_dirty() && Instant::now() >= frame_due {
+                let began = Instant::now();
+                if self.draw().is_err() {
+                    return ExitReason::TerminalClosed;
+                }
+                frame_due = began + frame_interval(is_remote, self.shown().motion, began.elapsed());
+            }
+        }
+    }
+
+    fn is_dirty(&self) -> bool {
+        self.shown().dirty || self.shown().header_dirty
+    }
+
+    /// Draws what has changed.
+    fn draw(&mut self) -> io::Result<()> {
+        self.record_layout();
+        let is_whole = std::mem::take(&mut self.shown_mut().dirty);
+        self.shown_mut().header_dirty = false;
+        let Self { past, state, theme, screen, .. } = self;
+        let state = past.as_ref().map_or(&*state, |past| &past.state);
+        screen.draw(|last, buffer| match last {
+            Some(last) if !is_whole => view::draw_header(state, &theme.colours, last, buffer),
+            Some(_) | None => view::draw(state, &theme.colours, buffer.area, buffer),
+        })
+    }
+
+    /// Returns events for `first` and for the observations queued behind it.
+    fn drain(&mut self, first: Option<Observation>) -> Vec<UiEvent> {
+        let Some(first) = first else { return vec![UiEvent::ClusterGone] };
+        let mut events = vec![UiEvent::Observed(first)];
+        while events.len() < MAX_OBSERVATIONS_PER_FRAME
+            && let Ok(more) = self.session.observations.try_recv()
+        {
+            events.push(UiEvent::Observed(more));
+        }
+        events
+    }
+
+    /// Handles an event and performs its effects. An error ends the dashboard.
+    fn handle(&mut self, event: UiEvent) -> Result<(), ExitReason> {
+        // Terminals reflow their contents on resize, so every cell must be redrawn.
+        if matches!(event, UiEvent::Resize { .. }) {
+            self.forget()?;
+        }
+        match &event {
+            UiEvent::Terminal(fact) => {
+                self.learn(*fact);
+                return Ok(());
+            }
+            UiEvent::View(view) if !self.branches.accept(&view.branch) => return Ok(()),
+            UiEvent::Observed(Observation::Branch { name, at_us }) => {
+                self.return_to_now();
+                self.branches.go_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
+                // The first view of the branch may have been dropped, and a stopped cluster sends
+                // no other.
+                self.session.view.mark_changed();
+            }
+            _ => self.record(&event),
+        }
+        let was_unsure = self.shown().is_typing_emoji();
+        let mut effects = self.tell(event);
+        if was_unsure && !self.shown().is_typing_emoji() {
+            self.forget()?;
+        }
+        while let Some(effect) = effects.pop() {
+            effects.extend(self.perform(effect)?);
+        }
+        Ok(())
+    }
+
+    /// Applies the terminal's reply to a startup query.
+    fn learn(&mut self, fact: TerminalReply) {
+        match fact {
+            TerminalReply::Background { .. } => {
+                if self.theme.suit(fact) {
+                    self.redraw_in(|state, theme| theme.clone_into(&mut state.theme));
+                }
+            }
+            TerminalReply::SynchronizedOutput => self.screen.synchronize(),
+            TerminalReply::WideSigns => self.redraw_in(|state, _| state.ascii = true),
+            TerminalReply::End => self.is_answered = true,
+        }
+    }
+
+    /// Applies `change` to the live state and the replay's state, and schedules a redraw.
+    fn redraw_in(&mut self, change: impl Fn(&mut State, &str)) {
+        let past = self.past.as_mut().map(|past| &mut past.state);
+        for state in past.into_iter().chain([&mut self.state]) {
+            change(state, &self.theme.colours.name);
+            state.dirty = true;
+        }
+    }
+
+    /// Reloads the theme if its files have changed.
+    fn read_theme_again(&mut self) {
+        match self.theme.read_again() {
+            None => {}
+            Some(Ok(())) => {
+                self.redraw_in(|state, theme| theme.clone_into(&mut state.theme));
+                self.warn_of_theme();
+            }
+            Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.to_string())),
+        }
+    }
+
+    /// Shows the theme's first warning, if any.
+    fn warn_of_theme(&mut self) {
+        if let Some(warning) = self.theme.colours.warnings.first().map(|warning| sanitize(warning)) {
+            update::toast(self.shown_mut(), Tone::Warn, warning);
+        }
+    }
+
+    /// Routes user input to the displayed state, and cluster events to the live state.
+    fn tell(&mut self, event: UiEvent) -> Vec<Effect> {
+        let Some(past) = &mut self.past else { return update::update(&mut self.state, event) };
+        match event {
+            UiEvent::Key(_) | UiEvent::Mouse(_) | UiEvent::Paste(_) => update::update(&mut past.state, event),
+            UiEvent::Resize { .. } | UiEvent::Tick { .. } | UiEvent::ThemeChanged { .. } => {
+                let mut effects = update::update(&mut past.state, event.clone());
+                effects.extend(update::update(&mut self.state, event));
+                effects
+            }
+            UiEvent::View(_)
+            | UiEvent::Observed(_)
+            | UiEvent::Drill(_)
+            | UiEvent::Terminal(_)
+            | UiEvent::ClusterGone => update::update(&mut self.state, event),
+        }
+    }
+
+    /// Performs an effect, and returns any follow-up effects.
+    fn perform(&mut self, effect: Effect) -> Result<Vec<Effect>, ExitReason> {
+        match effect {
+            Effect::SwitchContext(_) | Effect::OpenGroup(_) if self.options.record.is_some() => {
+                update::toast(
+                    self.shown_mut(),
+                    Tone::Warn,
+                    "a recording holds one cluster: attach without --record to switch".into(),
+                );
+            }
+            Effect::SwitchContext(index) => return Err(ExitReason::SwitchContext(index)),
+            Effect::OpenGroup(name) => return Err(ExitReason::OpenGroup(name)),
+            Effect::Quit => return Err(ExitReason::Quit),
+            Effect::Ask(request) => {
+                if let Some(observed) = send(&self.session, request) {
+                    return Ok(self.tell(UiEvent::Observed(observed)));
+                }
+            }
+            Effect::Compare(branch) => self.compare(branch),
+            Effect::NextTheme => {
+                self.theme.next();
+                return Ok(self.tell(UiEvent::ThemeChanged { name: self.theme.colours.name.clone() }));
+            }
+            Effect::StartDrill(wish) => self.drills.start(wish),
+            Effect::AbortDrill => self.drills.abort(),
+            Effect::AnswerDrill => self.drills.answer(),
+            Effect::Mouse(is_used) => self.screen.use_mouse(is_used).map_err(|_| ExitReason::TerminalClosed)?,
+            Effect::Notes(text) => {
+                // A failed write must not stop the presentation. The speaker will notice the stale
+                // notes.
+                let _ = self.options.notes.as_ref().map(|file| std::fs::write(file, text));
+            }
+            Effect::Replay(seek) => self.seek(seek),
+            Effect::GoOnFromHere => {
+                let at_us = self.shown().view.now_us;
+                self.return_to_now();
+                return Ok(update::rewind(&mut self.state, at_us));
+            }
+            Effect::StopAll => {
+                self.return_to_now();
+                return Ok(drills::stop_all(&mut self.state));
+            }
+            Effect::Record(record) => self.recorder.record(self.state.now_ms, record),
+            Effect::SaveRecording => self.save_recording(),
+            Effect::Copy(what) => self.copy(&what)?,
+            Effect::SaveScreen => self.save_screen(),
+            Effect::Redraw => self.forget()?,
+            Effect::Suspend => {
+                self.screen.suspend().map_err(|_| ExitReason::TerminalClosed)?;
+                self.measure();
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Updates the state with the terminal's current size.
+    fn measure(&mut self) {
+        if let Ok((width, height)) = self.screen.size() {
+            self.tell(UiEvent::Resize { width, height });
+        }
+    }
+
+    /// Forces the next frame to redraw every cell.
+    fn forget(&mut self) -> Result<(), ExitReason> {
+        self.screen.forget().map_err(|_| ExitReason::TerminalClosed)
+    }
+}
+
+/// Returns an unused file name with a timestamp, such as `raft-tui-20261224T120000Z.svg`.
+fn timestamped_path(end: &str) -> PathBuf {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now: String = crate::util::text::utc(since_1970).chars().take(19).filter(char::is_ascii_alphanumeric).collect();
+    let first = PathBuf::from(format!("raft-tui-{now}Z.{end}"));
+    let later = (2..1_000).map(|number| PathBuf::from(format!("raft-tui-{now}Z-{number}.{end}")));
+    std::iter::once(first.clone()).chain(later).find(|file| !file.exists()).unwrap_or(first)
+}
+
+fn is_over_ssh() -> bool {
+    ["SSH_CONNECTION", "SSH_TTY"].iter().any(|name| std::env::var_os(name).is_some())
+}
+
+fn until_next_second(start: Instant) -> Duration {
+    let into = start.elapsed().as_millis() % SECOND.as_millis();
+    SECOND.saturating_sub(Duration::from_millis(u64::try_from(into).unwrap_or(0)))
+}
+
+/// Sends a request to the session. Returns a refusal if the request cannot be queued.
+fn send(session: &Session, request: Request) -> Option<Observation> {
+    let id = request.id;
+    let (code, why) = match session.operations.try_send(request) {
+        Ok(()) => return None,
+        Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
+        Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),
+    };
+    Some(Observation::Answered { id, answer: Answer::Refused { code, why: String::from(why) } })
+}
+
+/// Returns the interval between frames. The rate is 20 per second normally, 10 over SSH, 4 after a
+/// slow frame, and 2 without animation.
+fn frame_interval(is_remote: bool, motion: bool, took: Duration) -> Duration {
+    Duration::from_millis(match () {
+        () if !motion => 500,
+        () if took > SLOW_FRAME => 250,
+        () if is_remote => 100,
+        () => 50,
+    })
+}

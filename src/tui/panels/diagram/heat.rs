@@ -1,0 +1,68 @@
+//! The heat grid for large clusters, with one symbol per node that shows its lag.
+//!
+//! An unknown lag is never drawn as zero. The last line names the unhealthy nodes.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+
+use super::placement::HEAT_LABEL;
+use crate::model::NodeView;
+use crate::raft::Role;
+use crate::tui::theme::Slot;
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::writer::LineWriter;
+
+/// The lag levels, as exclusive upper bound, symbol, legend text and style.
+const LEVELS: [(u64, &str, &str, Slot); 4] = [
+    (1, ".", "in sync", Slot::Text),
+    (100, ":", "lag < 100", Slot::Text),
+    (10_000, "%", "lag < 10,000", Slot::Warn),
+    (u64::MAX, "@", "more", Slot::Bad),
+];
+
+/// Returns a node's lag if it is a running follower that is not quarantined.
+fn lag(context: &DrawContext<'_>, node: &NodeView) -> Option<u64> {
+    let follows = context.is_fresh(node) && node.role == Some(Role::Follower) && !node.is_quarantined();
+    context.view.lag(node).filter(|_| follows)
+}
+
+fn node_symbol(context: &DrawContext<'_>, node: &NodeView) -> (&'static str, Style) {
+    match lag(context, node).and_then(|lag| LEVELS.iter().find(|(below, ..)| lag < *below)) {
+        Some((_, sign, _, slot)) => (sign, context.theme.style(*slot)),
+        None => (context.glyphs.node(node), context.role(node, true).1),
+    }
+}
+
+pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], room: Rect, buf: &mut Buffer) {
+    let (state, theme) = (context.state, context.theme);
+    for (node, cell) in context.view.nodes.iter().zip(cells) {
+        if cell.x == room.x + HEAT_LABEL {
+            LineWriter::new(buf, room, cell.y - room.y, state)
+                .skip(1)
+                .put(&node.id.to_string(), theme.style(Slot::Heading));
+        }
+        let mark = if node.id == state.selected { context.glyphs.mark } else { " " };
+        let (sign, style) = node_symbol(context, node);
+        LineWriter::new(buf, *cell, 0, state).put(mark, theme.style(Slot::Key)).put(sign, style);
+    }
+    let mut pen = LineWriter::new(buf, room, room.height.saturating_sub(1), state);
+    if cells.len() < context.view.nodes.len() {
+        pen.put(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
+    }
+    // List the leader first, then other non-followers, then followers by descending lag.
+    let mut named: Vec<_> = context.view.nodes.iter().map(|node| (node, lag(context, node))).collect();
+    named.retain(|(_, lag)| lag.is_none_or(|lag| lag >= LEVELS[1].0));
+    named.sort_by_key(|(node, lag)| (!node.is_leader(), context.is_fresh(node), lag.map(std::cmp::Reverse)));
+    for (node, lag) in named {
+        let words = lag.map_or_else(|| context.role(node, true).0, |lag| format!("lag {lag}"));
+        pen.skip(1).put(&format!("{} {words}", node.id), node_symbol(context, node).1).skip(2);
+    }
+}
+
+/// Writes the legend of the heat grid.
+pub(crate) fn legend(context: &DrawContext<'_>, pen: &mut LineWriter<'_>) {
+    for (_, sign, words, slot) in LEVELS {
+        pen.skip(1).put(sign, context.theme.style(slot)).skip(1).put(words, context.theme.style(Slot::Muted)).skip(2);
+    }
+}

@@ -1,0 +1,139 @@
+//! The cluster as a diagram: a card for each node, the links and messages between them, and a
+//! caption.
+
+mod canvas;
+mod cards;
+mod heat;
+pub mod placement;
+
+use ratatui::buffer::Buffer;
+use ratatui::style::{Modifier, Style};
+
+use self::placement::Placement;
+use super::presentation::active_show;
+use crate::insight::{self, Presence, logs};
+use crate::model::ClusterView;
+use crate::raft::{NodeId, Role, format_node_ids};
+use crate::tui::action::BrowseAction;
+use crate::tui::elements::{Pane, Tone};
+use crate::tui::flights::Flights;
+use crate::tui::layout::Areas;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::toast;
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::span;
+use crate::tui::widgets::writer::LineWriter;
+
+/// Shows or hides the diagram of the cluster.
+pub(crate) fn toggle(state: &mut State) {
+    if active_show(state).is_some() {
+        return toast(state, Tone::Info, String::from("the node table is on the full dashboard: press Esc"));
+    }
+    (state.picture, state.flights) = (!state.picture, Flights::default());
+    state.is_layout_automatic = false;
+    state.focus = Pane::Nodes;
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    if areas.picture.is_empty() {
+        return;
+    }
+    let (is_staged, has_table) = (active_show(state).is_some(), !areas.nodes.is_empty());
+    let key = |action| state.keymap.key_of(action);
+    let keys = if has_table {
+        format!("1-9 select  Enter details  {} enlarges", key(BrowseAction::Zoom))
+    } else {
+        format!("1-9 select  {} table", key(BrowseAction::Picture))
+    };
+    let note = [span(keys, theme.style(Slot::Muted))];
+    let focused = state.focus == Pane::Nodes && !has_table && !is_staged;
+    let frame = PaneFrame { title: "Cluster", note: if is_staged { &[] } else { &note }, focused, boxed: areas.boxed };
+    let inner = draw_frame(state, theme, areas.picture, buf, &frame);
+    // Leave the diagram empty behind a pop-up, which would cut the cards in half.
+    let is_below = matches!(state.mode, InputMode::Drills(_)) && state.drill.is_some() && has_table;
+    if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
+        return;
+    }
+    let context = DrawContext::new(state, theme);
+    // A presentation shows its own text instead of the caption.
+    let room = if is_staged { inner } else { placement::node_area(inner) };
+    let nodes = state.seats.order(&state.view);
+    let places = placement::place_nodes(room, nodes.len());
+    let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
+    match &places {
+        Placement::Heat(cells) => heat::draw(&context, cells, room, buf),
+        Placement::Ring(_) => canvas::draw(&context, &placed, room, buf),
+        Placement::Grid(_) | Placement::Tiles(_) => {}
+    }
+    for (node, place) in placed {
+        match places {
+            Placement::Ring(_) | Placement::Grid(_) => cards::draw_card(&context, node, place, has_table, buf),
+            Placement::Tiles(_) => cards::draw_tile(&context, node, place, buf),
+            Placement::Heat(_) => {}
+        }
+    }
+    if room != inner {
+        let pen = &mut LineWriter::new(buf, inner, inner.height - 1, state);
+        match places {
+            _ if state.view.members.is_joint() => draw_majorities(&context, pen),
+            Placement::Heat(_) => heat::legend(&context, pen),
+            _ => _ = pen.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
+        }
+    }
+}
+
+/// Returns `style` extended to clear any bold or dim modifier that the cell already has.
+fn reset_weight(style: Style) -> Style {
+    Style::new().remove_modifier(Modifier::BOLD | Modifier::DIM).patch(style)
+}
+
+pub(crate) fn caption(view: &ClusterView) -> Option<String> {
+    let view = &*insight::as_running(view);
+    insight::up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
+    let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
+    let Some(leader) = view.leader() else {
+        let mut running = view.nodes.iter().filter(|node| node.is_running());
+        let is_asking = running.any(|node| matches!(node.role, Some(Role::Candidate | Role::PreCandidate)));
+        return view.unreachable_leader().is_none().then(|| {
+            if is_asking {
+                format!("There is no leader. A node needs the votes of {majority} to become one.")
+            } else {
+                "There is no leader. The first node whose timeout expires asks for votes.".to_owned()
+            }
+        });
+    };
+    let (id, next) = (leader.id, leader.commit?.next());
+    Some(if let Some((value, nodes)) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
+        format!("{value} is only on {}, and was never committed. {id} will replace it.", format_node_ids(&nodes))
+    } else if let Some(old) = view.self_declared_leaders().get(1) {
+        format!("{} still acts as leader, but only {id} has a majority and can commit.", old.id)
+    } else if !view.members.is_majority(|voter| view.are_connected(id, voter)) {
+        format!("{id} cannot reach {majority} nodes, so it accepts writes but cannot commit them.")
+    } else if logs::standouts(view).iter().any(|one| one.is_conflict) {
+        format!("The entries marked with ! were never committed. {id} will replace them.")
+    } else if view.load.is_some() {
+        format!("{id} sends each write to the others. It is committed when {majority} have it.")
+    } else if leader.last?.index >= next {
+        let followers = leader.followers.iter().flatten().filter(|peer| view.members.is_voter(peer.id));
+        let have = followers.filter(|peer| peer.match_index >= Some(next)).count();
+        let have = have + usize::from(leader.status()?.durable >= next);
+        format!("{id} sends entry {next}. It is committed when {majority} have it on disk: {have} so far.")
+    } else {
+        format!("{id} leads. Its heartbeats reset the followers' election timeouts.")
+    })
+}
+
+/// Writes how many voters are up and how many are needed in each half of a joint configuration
+/// (Raft paper, §6).
+pub(crate) fn draw_majorities(context: &DrawContext<'_>, pen: &mut LineWriter<'_>) {
+    let view = context.view;
+    let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
+    pen.skip(1).put("two majorities:", context.theme.style(Slot::Title));
+    for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
+        let (up, needed) = (voters.iter().filter(is_up).count(), voters.len() / 2 + 1);
+        let (sign, slot) = if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
+        pen.skip(2).put(&format!("{sign} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
+    }
+}

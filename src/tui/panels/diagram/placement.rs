@@ -1,0 +1,186 @@
+//! Positions the nodes of the diagram on a ring, or in rows if a ring does not fit.
+//!
+//! Positions depend only on the node count and the area, so nodes do not move when roles change.
+//! Cards never overlap or leave the area.
+
+use std::f64::consts::TAU;
+
+use ratatui::layout::{Position, Rect};
+
+use crate::model::{ClusterView, NodeView, RunState};
+use crate::raft::NodeId;
+
+/// The possible card sizes, including the frame, largest first.
+const CARDS: [(u16, u16); 4] = [(28, 7), (24, 4), (23, 3), (17, 3)];
+
+/// The maximum percentage of the area that cards may cover. The rest is for links and messages.
+const MAX_COVERAGE_PERCENT: u32 = 33;
+
+/// The minimum number of cells between two cards, so that a moving message is visible.
+const MIN_LINK_LENGTH: usize = 3;
+
+/// The possible tile widths, widest first.
+const TILES: [u16; 4] = [26, 17, 9, 5];
+
+/// Clusters with more nodes than this are drawn as a heat grid.
+const TILES_MAX: usize = 30;
+/// The width of a heat grid's row label, which names the row's first node.
+pub const HEAT_LABEL: u16 = 6;
+
+/// The minimum height at which the diagram has a caption.
+const CAPTION_MIN_HEIGHT: u16 = 9;
+
+/// The order of the nodes in the diagram. A new node is placed next to a crashed one, so that a
+/// replacement ends up in the same position.
+#[derive(Clone, Debug, Default)]
+pub struct RingOrder(Vec<NodeId>);
+
+impl RingOrder {
+    /// Remembers the present order.
+    pub fn observe(&mut self, view: &ClusterView) {
+        self.0 = self.order(view).iter().map(|node| node.id).collect();
+    }
+
+    #[must_use]
+    pub fn order<'a>(&self, view: &'a ClusterView) -> Vec<&'a NodeView> {
+        let mut seated: Vec<_> = self.0.iter().filter_map(|id| view.node(*id)).collect();
+        let is_vacant =
+            |id: &NodeId| view.node(*id).is_none_or(|node| matches!(node.run_state, RunState::Crashed { .. }));
+        let place = self.0.iter().position(is_vacant).unwrap_or(seated.len());
+        seated.splice(place..place, view.nodes.iter().filter(|node| !self.0.contains(&node.id)));
+        seated
+    }
+}
+
+/// The area of each node in the diagram.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// Cards, clockwise from the top.
+    Ring(Vec<Rect>),
+    /// Cards in rows, without links between them.
+    Grid(Vec<Rect>),
+    /// One-line tiles in rows. Tiles that do not fit are omitted.
+    Tiles(Vec<Rect>),
+    /// One symbol per node, in rows that are multiples of ten. Nodes that do not fit are omitted.
+    Heat(Vec<Rect>),
+}
+
+impl Placement {
+    /// Returns the areas, in node order.
+    #[must_use]
+    pub fn all(&self) -> &[Rect] {
+        let (Self::Ring(all) | Self::Grid(all) | Self::Tiles(all) | Self::Heat(all)) = self;
+        all
+    }
+}
+
+/// Returns the part of the diagram that is available for nodes, excluding the caption.
+#[must_use]
+pub const fn node_area(inner: Rect) -> Rect {
+    let caption = if inner.height >= CAPTION_MIN_HEIGHT { 1 } else { 0 };
+    Rect { height: inner.height - caption, ..inner }
+}
+
+/// Lays out `count` nodes within `area`.
+#[must_use]
+pub fn place_nodes(area: Rect, count: usize) -> Placement {
+    if count > TILES_MAX {
+        return Placement::Heat(heat(area, count));
+    }
+    let ring = CARDS.iter().find_map(|size| ring(area, count, *size)).map(Placement::Ring);
+    let grid = || CARDS.iter().find_map(|size| grid(area, count, *size)).map(Placement::Grid);
+    ring.or_else(grid).unwrap_or_else(|| Placement::Tiles(tiles(area, count)))
+}
+
+fn grid(area: Rect, count: usize, (width, height): (u16, u16)) -> Option<Vec<Rect>> {
+    let columns = usize::from((area.width + 1) / (width + 1));
+    if columns * usize::from(area.height / height) < count {
+        return None;
+    }
+    let place = |at: usize| {
+        let (column, row) = (u16::try_from(at % columns).ok()?, u16::try_from(at / columns).ok()?);
+        Some(Rect { x: area.x + column * (width + 1), y: area.y + row * height, width, height })
+    };
+    (0..count).map(place).collect()
+}
+
+fn ring(area: Rect, count: usize, (width, height): (u16, u16)) -> Option<Vec<Rect>> {
+    let covered = u32::try_from(count).ok()? * u32::from(width) * u32::from(height);
+    if area.width < width || area.height < height || covered * 100 > area.area() * MAX_COVERAGE_PERCENT {
+        return None;
+    }
+    let (free_x, free_y) = (f64::from(area.width - width) / 2.0, f64::from(area.height - height) / 2.0);
+    let place = |at: usize| {
+        let angle = TAU * at as f64 / count as f64 - TAU / 4.0;
+        // A single node is centered.
+        let (x, y) = if count == 1 { (0.0, 0.0) } else { (angle.cos(), angle.sin()) };
+        // An odd number of nodes leaves the bottom of the ring empty, so stretch the ring to use
+        // those rows.
+        let lowest = if count % 2 == 1 && count > 1 { (TAU / 2.0 / count as f64).cos() } else { 1.0 };
+        let (x, y) = ((free_x * (1.0 + x)).round() as u16, (2.0 * free_y * (1.0 + y) / (1.0 + lowest)).round() as u16);
+        Rect { x: area.x + x, y: area.y + y, width, height }
+    };
+    let cards: Vec<Rect> = (0..count).map(place).collect();
+    let apart = |one: &Rect, other: &Rect| {
+        let wider = Rect { x: one.x.saturating_sub(3), width: one.width + 6, ..*one };
+        !wider.intersects(*other) && path(*one, *other).len() >= MIN_LINK_LENGTH
+    };
+    let all_apart = cards.iter().enumerate().all(|(at, one)| cards[at + 1..].iter().all(|other| apart(one, other)));
+    all_apart.then_some(cards)
+}
+
+fn tiles(area: Rect, count: usize) -> Vec<Rect> {
+    let rows = usize::from(area.height);
+    let fits = |width: &&u16| usize::from(area.width / **width) * rows >= count;
+    let width = TILES.iter().find(fits).or(TILES.last()).copied().unwrap_or(1).min(area.width.max(1));
+    in_rows(area, count, width, usize::from(area.width / width).max(1))
+}
+
+fn heat(area: Rect, count: usize) -> Vec<Rect> {
+    // Reserve the last row for the names of unhealthy nodes.
+    let (width, height) = (area.width.saturating_sub(HEAT_LABEL), area.height.saturating_sub(1));
+    let wanted = count.div_ceil(usize::from(height.max(1))).next_multiple_of(10);
+    let columns = u16::try_from(wanted).unwrap_or(u16::MAX).min(width / 2);
+    let cell = (width / columns.max(1)).min(5);
+    in_rows(Rect { x: area.x + HEAT_LABEL, y: area.y, width, height }, count, cell, usize::from(columns))
+}
+
+/// Returns up to `count` one-line areas, arranged in `columns` columns.
+fn in_rows(area: Rect, count: usize, width: u16, columns: usize) -> Vec<Rect> {
+    let rows = usize::from(area.height);
+    let place = |at: usize| Rect {
+        x: area.x + u16::try_from(at % columns).unwrap_or(0) * width,
+        y: area.y + u16::try_from(at / columns).unwrap_or(0),
+        width,
+        height: 1,
+    };
+    (0..count.min(columns * rows)).map(place).collect()
+}
+
+/// Returns the cells of the link from one card to another, outside both.
+#[must_use]
+pub fn path(from: Rect, to: Rect) -> Vec<Position> {
+    route(from, to).into_iter().filter(|cell| !from.contains(*cell) && !to.contains(*cell)).collect()
+}
+
+/// Returns the edge-adjacent cells that connect the centers of two cards. Both directions use the
+/// same cells.
+#[must_use]
+pub fn route(from: Rect, to: Rect) -> Vec<Position> {
+    if (to.x, to.y) < (from.x, from.y) {
+        return route(to, from).into_iter().rev().collect();
+    }
+    let middle = |card: Rect| Position { x: card.x + card.width / 2, y: card.y + card.height / 2 };
+    let (start, end) = (middle(from), middle(to));
+    let (across, down) = (u32::from(end.x.abs_diff(start.x)), u32::from(end.y.abs_diff(start.y)));
+    let step = |cell: &Position| {
+        let (x, y) = (u32::from(cell.x - start.x), u32::from(cell.y.abs_diff(start.y)));
+        let is_across = (2 * x + 1) * down < (2 * y + 1) * across;
+        (x + y < across + down).then(|| match (is_across, end.y > start.y) {
+            (true, _) => Position { x: cell.x + 1, ..*cell },
+            (false, true) => Position { y: cell.y + 1, ..*cell },
+            (false, false) => Position { y: cell.y - 1, ..*cell },
+        })
+    };
+    std::iter::successors(Some(start), step).collect()
+}

@@ -1,0 +1,730 @@
+//! Dialogs for arming, for confirming dangerous operations, and for quitting with active faults.
+//!
+//! The most damaging choice is never the default. The input field and the cancel hint stay visible
+//! at every size that shows panes.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+use tui_input::Input;
+
+use super::drills::{self, DrillRequest};
+use super::{header, health, prompt};
+use crate::insight;
+use crate::model::grammar::ARM_US;
+use crate::model::impact::{self, Impact};
+use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
+use crate::tui::action::DialogAction;
+use crate::tui::elements::Tone;
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::layout::centered;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{Effect, send, toast};
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, width, wrap};
+use crate::tui::widgets::writer::{LineWriter, draw_input};
+
+/// How long a new dialog ignores keys, in milliseconds. Earlier keys were meant for the previous
+/// screen.
+pub const INPUT_GUARD_MS: u64 = 200;
+
+/// The longest reason or name that can be typed.
+const MAX_INPUT_LEN: usize = 200;
+
+/// The width of a dialog.
+const WIDTH: u16 = 74;
+/// The width of the label column.
+const LABEL_WIDTH: usize = 9;
+
+/// An open dialog.
+#[derive(Clone, Debug)]
+pub enum Dialog {
+    /// Asks for the access level, reason and duration for arming the session.
+    Arm(ArmForm),
+    /// Offers a fixed set of choices.
+    Pick(ChoiceDialog),
+    /// Previews a fault that was triggered by a single key.
+    Preview(Box<Preview>),
+    /// Asks the user to confirm a dangerous operation by typing a name.
+    Confirm(Box<Confirm>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Field {
+    /// The access level: operate or drill.
+    What,
+    /// The reason, kept in the audit log.
+    Reason,
+    /// The time after which the session is disarmed.
+    Time,
+}
+
+impl Field {
+    /// All fields, in tab order.
+    pub const ALL: [Self; 3] = [Self::What, Self::Reason, Self::Time];
+}
+
+/// The form for arming the session.
+#[derive(Clone, Debug)]
+pub struct ArmForm {
+    /// The requested access level.
+    pub access: Access,
+    pub field: Field,
+    pub reason: Input,
+    /// The duration, as typed.
+    pub time: Input,
+    /// The validation error, if any.
+    pub error: Option<String>,
+}
+
+impl Default for ArmForm {
+    fn default() -> Self {
+        Self {
+            access: Access::Operator,
+            field: Field::What,
+            reason: Input::default(),
+            time: Input::new(String::from("15m")),
+            error: None,
+        }
+    }
+}
+
+/// The question that a choice dialog asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// Whether to disarm the session.
+    Disarm,
+    /// Whether to quit although faults are active.
+    Quit,
+}
+
+/// An answer that can be chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Choice {
+    /// Return to read-only mode.
+    Disarm,
+    /// Heal all faults, then quit.
+    Heal,
+    /// Quit, and leave the faults to expire.
+    Leave,
+    /// Close the dialog without doing anything.
+    Cancel,
+}
+
+impl Question {
+    /// Returns the available choices. The first is the default.
+    #[must_use]
+    pub const fn choices(self) -> &'static [Choice] {
+        match self {
+            Self::Disarm => &[Choice::Disarm, Choice::Cancel],
+            Self::Quit => &[Choice::Heal, Choice::Leave, Choice::Cancel],
+        }
+    }
+}
+
+impl Choice {
+    /// Returns the label, whose first letter is the shortcut key.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Disarm => "disarm",
+            Self::Heal => "heal all, then quit",
+            Self::Leave => "leave them to expire",
+            Self::Cancel => "cancel",
+        }
+    }
+}
+
+/// A dialog that offers a fixed set of choices.
+#[derive(Clone, Debug)]
+pub struct ChoiceDialog {
+    pub question: Question,
+    /// The index of the selected choice.
+    pub chosen: usize,
+    /// When the dialog opened, in milliseconds of real time.
+    pub opened_ms: u64,
+}
+
+/// A dialog for a fault that keeps both the leader and the quorum. Enter confirms the fault.
+#[derive(Clone, Debug)]
+pub struct Preview {
+    /// The operation to send after confirmation.
+    pub operation: Operation,
+    /// The operation's impact, computed when the dialog opened.
+    pub impact: Impact,
+    /// The sanitized forecast for the operation.
+    pub expected: String,
+    /// When the dialog opened, in milliseconds of real time.
+    pub opened_ms: u64,
+}
+
+/// A dialog in which the user confirms a dangerous operation by typing a name.
+#[derive(Clone, Debug)]
+pub struct Confirm {
+    /// The operation to send after confirmation.
+    pub operation: Operation,
+    /// The operation's impact, computed when the dialog opened.
+    pub impact: Impact,
+    /// The sanitized forecast for the operation.
+    pub expected: String,
+    pub typed: Input,
+    /// The drill to start after confirmation, if the operation belongs to one.
+    pub drill: Option<DrillRequest>,
+    /// The error shown after a wrong name was typed.
+    pub error: Option<String>,
+    /// When the dialog opened, in milliseconds of real time.
+    pub opened_ms: u64,
+}
+
+/// Opens the dialog for arming, or for disarming if the session is already armed.
+pub(crate) fn open_arm(state: &mut State) {
+    match state.view.session.mode {
+        SessionMode::Own => {
+            toast(state, Tone::Info, String::from("this console started the cluster: there is no need to arm"));
+        }
+        SessionMode::Observe => match state.view.session.unarmable(Access::Operator) {
+            Some(why) => toast(state, Tone::Warn, why),
+            None => state.mode = InputMode::Dialog(Dialog::Arm(ArmForm::default())),
+        },
+        SessionMode::Armed { .. } => open_choice(state, Question::Disarm),
+    }
+}
+
+fn open_choice(state: &mut State, question: Question) {
+    state.mode = InputMode::Dialog(Dialog::Pick(ChoiceDialog { question, chosen: 0, opened_ms: state.now_ms }));
+    state.toast = None;
+}
+
+/// Returns whether `operation` may need confirmation. That applies only to attached clusters that
+/// would accept the operation.
+fn may_need_confirmation(view: &ClusterView, operation: &Operation) -> bool {
+    view.session.hosting == Hosting::Attached && view.session.mode.allows(policy::of(operation).armed_for())
+}
+
+/// Opens a preview if the fault keeps both the leader and the quorum. Returns whether a dialog
+/// opened.
+pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
+    if !may_need_confirmation(&state.view, operation) {
+        return false;
+    }
+    let operation = impact::resolve(&state.view, operation.clone());
+    let Some(impact) = impact::of(&state.view, &operation).filter(Impact::is_mild) else { return false };
+    let expected = sanitize(&insight::expected(&state.view, &operation));
+    let preview = Preview { operation, impact, expected, opened_ms: state.now_ms };
+    state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
+    state.toast = None;
+    true
+}
+
+/// Updates the open dialog's forecast from the latest cluster view.
+pub(crate) fn refresh_forecast(state: &mut State) {
+    let InputMode::Dialog(dialog) = &mut state.mode else { return };
+    let (operation, expected) = match dialog {
+        Dialog::Preview(preview) => (&preview.operation, &mut preview.expected),
+        Dialog::Confirm(confirm) => (&confirm.operation, &mut confirm.expected),
+        Dialog::Arm(_) | Dialog::Pick(_) => return,
+    };
+    let now = sanitize(&insight::expected(&state.view, operation));
+    state.dirty |= now != *expected;
+    *expected = now;
+}
+
+/// Asks for confirmation if the operation would lose the leader or the quorum. Returns whether a
+/// dialog opened.
+pub(crate) fn confirm(state: &mut State, operation: &Operation) -> bool {
+    if !may_need_confirmation(&state.view, operation) {
+        return false;
+    }
+    let operation = impact::resolve(&state.view, operation.clone());
+    let Some(impact) = impact::of(&state.view, &operation).filter(|impact| !impact.is_mild()) else { return false };
+    open_confirm(state, operation, impact);
+    true
+}
+
+/// Opens the dialog in which the user types `impact.wants`.
+pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impact) {
+    let (typed, drill, error, opened_ms) = (Input::default(), None, None, state.now_ms);
+    let expected = sanitize(&insight::expected(&state.view, &operation));
+    let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_ms };
+    state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
+    state.toast = None;
+}
+
+/// Quits, or first asks what to do with this console's active faults on an attached cluster.
+pub(crate) fn quit(state: &mut State) -> Vec<Effect> {
+    if state.gone || state.view.session.hosting != Hosting::Attached || injected_fault_count(&state.view) == 0 {
+        return vec![Effect::Quit];
+    }
+    open_choice(state, Question::Quit);
+    Vec::new()
+}
+
+/// Counts the active faults that this console injected.
+#[must_use]
+pub fn injected_fault_count(view: &ClusterView) -> usize {
+    view.faults.iter().filter(|fault| fault.own).count()
+}
+
+/// Returns whether a dialog opened so recently that keys should be ignored.
+pub(crate) fn ignores_input(state: &State) -> bool {
+    let opened = match &state.mode {
+        InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_ms,
+        InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_ms,
+        InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_ms,
+        // A stray key cannot submit the arm dialog, which needs a reason and Enter.
+        InputMode::Dialog(Dialog::Arm(_))
+        | InputMode::Browse
+        | InputMode::Prompt(_)
+        | InputMode::Partition(_)
+        | InputMode::Members(_)
+        | InputMode::Timeline(_)
+        | InputMode::Drills(_)
+        | InputMode::Help(_)
+        | InputMode::Groups(_)
+        | InputMode::Detail { .. } => return false,
+    };
+    state.now_ms < opened + INPUT_GUARD_MS
+}
+
+pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -> Vec<Effect> {
+    let InputMode::Dialog(dialog) = &mut state.mode else { return Vec::new() };
+    match (dialog, action) {
+        (_, DialogAction::Cancel) => {
+            state.mode = InputMode::Browse;
+            Vec::new()
+        }
+        (Dialog::Arm(_), DialogAction::Accept) => accept_arm(state),
+        (Dialog::Pick(pick), DialogAction::Accept) => {
+            let chosen = pick.question.choices().get(pick.chosen).copied().unwrap_or(Choice::Cancel);
+            choose(state, chosen)
+        }
+        (Dialog::Preview(preview), DialogAction::Accept) => {
+            let (operation, decided) = (preview.operation.clone(), preview.impact.clone());
+            run_confirmed(state, operation, &decided, None)
+        }
+        (Dialog::Confirm(_), DialogAction::Accept) => accept_confirm(state),
+        (Dialog::Arm(arm), action) => {
+            move_focus(arm, action);
+            Vec::new()
+        }
+        (Dialog::Pick(pick), action) => {
+            move_choice(pick, action, key);
+            Vec::new()
+        }
+        (
+            Dialog::Preview(_) | Dialog::Confirm(_),
+            DialogAction::NextField
+            | DialogAction::PreviousField
+            | DialogAction::Less
+            | DialogAction::More
+            | DialogAction::Pick,
+        ) => Vec::new(),
+    }
+}
+
+fn move_focus(arm: &mut ArmForm, action: DialogAction) {
+    let here = Field::ALL.iter().position(|field| *field == arm.field).unwrap_or(0);
+    let count = Field::ALL.len();
+    match action {
+        DialogAction::NextField => arm.field = Field::ALL[(here + 1) % count],
+        DialogAction::PreviousField => arm.field = Field::ALL[(here + count - 1) % count],
+        DialogAction::Less | DialogAction::More | DialogAction::Pick | DialogAction::Accept | DialogAction::Cancel => {}
+    }
+    arm.error = None;
+}
+
+/// Toggles between operate and drill access, if the other level is available.
+fn toggle_access(arm: &mut ArmForm, view: &ClusterView) {
+    let other = if arm.access == Access::Chaos { Access::Operator } else { Access::Chaos };
+    if view.session.unarmable(other).is_none() {
+        arm.access = other;
+    }
+}
+
+fn move_choice(pick: &mut ChoiceDialog, action: DialogAction, key: Key) {
+    let choices = pick.question.choices();
+    let begins = |choice: &Choice| matches!(key.code, KeyCode::Char(c) if choice.label().starts_with(c));
+    match action {
+        DialogAction::Less | DialogAction::PreviousField => {
+            pick.chosen = (pick.chosen + choices.len() - 1) % choices.len()
+        }
+        DialogAction::More | DialogAction::NextField => pick.chosen = (pick.chosen + 1) % choices.len(),
+        DialogAction::Pick => pick.chosen = choices.iter().position(begins).unwrap_or(pick.chosen),
+        DialogAction::Accept | DialogAction::Cancel => {}
+    }
+}
+
+fn accept_arm(state: &mut State) -> Vec<Effect> {
+    let InputMode::Dialog(Dialog::Arm(arm)) = &mut state.mode else { return Vec::new() };
+    let reason = arm.reason.value().trim().to_owned();
+    if reason.is_empty() {
+        // Enter in the first field moves on to the reason without showing an error.
+        let asked = arm.field != Field::What;
+        arm.field = Field::Reason;
+        arm.error = asked.then(|| String::from("enter a reason: every node keeps it in its audit log"));
+        return Vec::new();
+    }
+    let time = arm.time.value().trim();
+    let duration_us = match if time.is_empty() { Ok(ARM_US) } else { values::duration(time) } {
+        Ok(0) => Err(String::from("the duration cannot be zero: try 15m")),
+        Ok(us) => Ok(us),
+        Err(wrong) => Err(sanitize(&wrong.to_string())),
+    };
+    match duration_us {
+        Ok(duration_us) => {
+            let access = arm.access;
+            if state.view.session.unarmable(access).is_some() {
+                // The access level became unavailable while the dialog was open. The dialog shows
+                // the reason.
+                arm.field = Field::What;
+                arm.error = Some(String::from("no longer available: choose again, or press Esc"));
+                return Vec::new();
+            }
+            state.mode = InputMode::Browse;
+            send(state, Operation::Arm { access, duration_us, reason })
+        }
+        Err(wrong) => {
+            arm.field = Field::Time;
+            arm.error = Some(wrong);
+            Vec::new()
+        }
+    }
+}
+
+fn choose(state: &mut State, chosen: Choice) -> Vec<Effect> {
+    state.mode = InputMode::Browse;
+    match chosen {
+        Choice::Disarm => send(state, Operation::Disarm),
+        Choice::Heal => {
+            state.leaving = Some(state.next_id);
+            send(state, Operation::Heal)
+        }
+        Choice::Leave => vec![Effect::Quit],
+        Choice::Cancel => Vec::new(),
+    }
+}
+
+fn accept_confirm(state: &mut State) -> Vec<Effect> {
+    let InputMode::Dialog(Dialog::Confirm(confirm)) = &mut state.mode else { return Vec::new() };
+    let typed = confirm.typed.value().trim();
+    if typed.is_empty() {
+        state.mode = InputMode::Browse;
+        toast(state, Tone::Info, String::from("nothing was done"));
+        return Vec::new();
+    }
+    if typed != confirm.impact.wants {
+        confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.wants));
+        return Vec::new();
+    }
+    let (operation, decided, drill) = (confirm.operation.clone(), confirm.impact.clone(), confirm.drill);
+    run_confirmed(state, operation, &decided, drill)
+}
+
+/// Runs the confirmed operation, unless its impact has changed since the dialog opened.
+fn run_confirmed(
+    state: &mut State,
+    operation: Operation,
+    decided: &Impact,
+    drill: Option<DrillRequest>,
+) -> Vec<Effect> {
+    state.mode = InputMode::Browse;
+    if !state.view.session.mode.allows(policy::of(&operation).armed_for()) {
+        toast(state, Tone::Warn, format!("{}: no longer armed, nothing was done", decided.line));
+        return Vec::new();
+    }
+    let now = impact::of(&state.view, &operation);
+    let names_cluster = drill.is_some() && state.attachment.is_production;
+    let same = |now: &Impact| {
+        (now.leader, now.quorum) == (decided.leader, decided.quorum) && (names_cluster || now.wants == decided.wants)
+    };
+    if !now.as_ref().is_some_and(same) {
+        let now = match now {
+            Some(now) if !now.is_mild() => sanitize(&insight::expected(&state.view, &operation)),
+            Some(_) | None => String::from("leader and quorum are now safe"),
+        };
+        toast(state, Tone::Warn, format!("the cluster has changed, nothing was done: {now}"));
+        return Vec::new();
+    }
+    match drill {
+        Some(drill) => drills::start(state, drill),
+        None => send(state, operation),
+    }
+}
+
+/// Returns the dialog's focused text field, if any.
+fn focused_input(dialog: &mut Dialog) -> Option<&mut Input> {
+    match dialog {
+        Dialog::Arm(arm) => match arm.field {
+            Field::What => None,
+            Field::Reason => Some(&mut arm.reason),
+            Field::Time => Some(&mut arm.time),
+        },
+        Dialog::Pick(_) | Dialog::Preview(_) => None,
+        Dialog::Confirm(confirm) => Some(&mut confirm.typed),
+    }
+}
+
+/// Applies an editing key to the dialog's focused field.
+pub(crate) fn edit(state: &mut State, key: Key) {
+    let InputMode::Dialog(dialog) = &mut state.mode else { return };
+    match dialog {
+        Dialog::Arm(arm) => {
+            arm.error = None;
+            match (arm.field, key.code) {
+                (Field::What, KeyCode::Left | KeyCode::Right) => toggle_access(arm, &state.view),
+                // Text typed in the access field is meant for the reason field.
+                (Field::What, KeyCode::Char(_)) => arm.field = Field::Reason,
+                _ => {}
+            }
+        }
+        Dialog::Confirm(confirm) => confirm.error = None,
+        Dialog::Pick(_) | Dialog::Preview(_) => {}
+    }
+    if let (Some(input), Some(request)) = (focused_input(dialog), prompt::edit_request(key))
+        && (input.value().len() < MAX_INPUT_LEN || !matches!(request, tui_input::InputRequest::InsertChar(_)))
+    {
+        input.handle(request);
+    }
+}
+
+/// Pastes text into the reason field as one line. Other fields reject pasted text.
+pub(crate) fn paste(state: &mut State, text: &str) {
+    let InputMode::Dialog(dialog) = &mut state.mode else { return };
+    if let Dialog::Arm(arm) = dialog
+        && arm.field != Field::Time
+    {
+        arm.field = Field::Reason;
+        arm.reason = prompt::insert(&arm.reason, sanitize(text.trim()).as_str(), MAX_INPUT_LEN);
+        return;
+    }
+    toast(state, Tone::Warn, String::from("pasting does not work here: type the answer"));
+}
+
+pub(crate) fn draw(state: &State, dialog: &Dialog, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    match dialog {
+        Dialog::Arm(arm) => draw_arm(state, arm, theme, area, buf),
+        Dialog::Pick(pick) => draw_choice(state, pick, theme, area, buf),
+        Dialog::Preview(preview) => draw_preview(state, preview, theme, area, buf),
+        Dialog::Confirm(confirm) => draw_confirm(state, confirm, theme, area, buf),
+    }
+}
+
+/// Returns a one-line form of the dialog, for very small terminals.
+pub(crate) fn one_line(dialog: &Dialog) -> String {
+    match dialog {
+        Dialog::Arm(_) => String::from("arm: enlarge, or Esc"),
+        Dialog::Pick(pick) => match pick.question {
+            Question::Disarm => String::from("disarm? Enter, Esc"),
+            Question::Quit => String::from("active faults: Enter heals, Esc"),
+        },
+        Dialog::Preview(preview) => format!("{}? Enter, Esc", preview.impact.line),
+        Dialog::Confirm(confirm) => format!("type {} or Esc", confirm.impact.wants),
+    }
+}
+
+/// Draws a dialog's frame and text, and returns the `kept` rows reserved for input below the text.
+fn draw_body(
+    state: &State,
+    theme: &Theme,
+    area: Rect,
+    buf: &mut Buffer,
+    title: &str,
+    lines: &[Vec<Span>],
+    kept: u16,
+) -> Rect {
+    let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(kept + 2);
+    let place = centered(area, WIDTH, rows);
+    clear(theme, place, buf);
+    let inner = draw_frame(state, theme, place, buf, &PaneFrame { title, note: &[], focused: true, boxed: true });
+    let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    // Truncate the text if necessary, so that the input rows always fit.
+    let room = inner.height.saturating_sub(kept);
+    for (row, line) in lines.iter().take(usize::from(room)).enumerate() {
+        LineWriter::new(buf, inner, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
+    }
+    let shown = room.min(u16::try_from(lines.len()).unwrap_or(u16::MAX));
+    Rect { y: inner.y + shown, height: inner.height - shown, ..inner }
+}
+
+fn text_width(area: Rect) -> u16 {
+    WIDTH.min(area.width).saturating_sub(4)
+}
+
+/// Appends a label and a value, wrapping the value as needed.
+fn push_labeled(lines: &mut Vec<Vec<Span>>, theme: &Theme, room: u16, word: &str, value: &str, style: Style) {
+    for (at, part) in wrap(value, room.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate() {
+        let label = format!("{:<LABEL_WIDTH$}", if at == 0 { word } else { "" });
+        lines.push(vec![span(label, theme.style(Slot::Muted)), span(part, style)]);
+    }
+}
+
+fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let text = theme.style(Slot::Text);
+    let room = text_width(area);
+    let mut lines = Vec::new();
+    push_labeled(&mut lines, theme, room, "cluster", &sanitize(&state.view.name), theme.style(Slot::Title));
+    let what = match arm.access {
+        Access::Chaos => "submit commands and inject faults: crash, cut, delay",
+        Access::Viewer | Access::Operator => "submit commands; no faults",
+    };
+    push_labeled(&mut lines, theme, room, "allows", what, text);
+    let no_drill = state.view.session.unarmable(Access::Chaos);
+    if let Some(why) = &no_drill {
+        push_labeled(&mut lines, theme, room, "no drill", why, theme.style(Slot::Muted));
+    }
+    let below = draw_body(state, theme, area, buf, "Arm", &lines, 5);
+    let chosen = |access| arm.access == access;
+    let option = |word: &'static str, chosen: bool, can: bool| {
+        let text = if chosen { format!("({word})") } else { format!(" {word} ") };
+        let slot = if chosen {
+            Slot::Key
+        } else if can {
+            Slot::Text
+        } else {
+            Slot::Placeholder
+        };
+        let style = theme.style(slot);
+        [span(text, style), span("  ", style)]
+    };
+    let field = |pen: &mut LineWriter<'_>, field: Field, word: &str| {
+        let here = arm.field == field;
+        let (mark, style) = if here { ("> ", Slot::Key) } else { ("  ", Slot::Muted) };
+        pen.put(mark, theme.style(style)).put(&format!("{word:<LABEL_WIDTH$}"), theme.style(style));
+        here
+    };
+    let mut pen = LineWriter::new(buf, below, 0, state);
+    field(&mut pen, Field::What, "for");
+    let can_drill = no_drill.is_none();
+    pen.spans(&option("operate", chosen(Access::Operator), true));
+    pen.spans(&option("drill", chosen(Access::Chaos), can_drill));
+    for (row, which, word, input, hint) in [
+        (1, Field::Reason, "reason", &arm.reason, "recorded in every node's audit log"),
+        (2, Field::Time, "duration", &arm.time, "15m"),
+    ] {
+        let mut pen = LineWriter::new(buf, below, row, state);
+        if field(&mut pen, which, word) {
+            draw_input(&mut pen, input, theme);
+        } else {
+            pen.put(input.value(), theme.style(Slot::Input));
+        }
+        if input.value().is_empty() {
+            pen.skip(1).put(hint, theme.style(Slot::Placeholder));
+        }
+    }
+    if let Some(error) = &arm.error {
+        LineWriter::new(buf, below, 3, state).put(error, theme.style(Slot::Error));
+    }
+    let keys = match (can_drill, state.ascii) {
+        (true, false) => "← → choose  Tab next  Enter arms  Esc cancels",
+        (true, true) => "left right choose  Tab next  Enter arms  Esc cancels",
+        (false, _) => "Tab next  Enter arms  Esc cancels",
+    };
+    LineWriter::new(buf, below, 4, state).put(keys, theme.style(Slot::Muted));
+}
+
+fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let text = theme.style(Slot::Text);
+    let room = text_width(area);
+    let mut lines = Vec::new();
+    let name = sanitize(&state.view.name);
+    let title = match pick.question {
+        Question::Disarm => {
+            push_labeled(&mut lines, theme, room, "cluster", &name, theme.style(Slot::Title));
+            push_labeled(&mut lines, theme, room, "armed", &header::mode_label(state), text);
+            push_labeled(
+                &mut lines,
+                theme,
+                room,
+                "then",
+                "this console becomes read-only; its faults are healed",
+                text,
+            );
+            "Disarm"
+        }
+        Question::Quit => {
+            push_labeled(
+                &mut lines,
+                theme,
+                room,
+                "cluster",
+                &format!("{name}: it keeps running without this console"),
+                text,
+            );
+            let count = injected_fault_count(&state.view);
+            let word = if count == 1 { "fault" } else { "faults" };
+            let what = format!("{count} active {word} from this console");
+            push_labeled(&mut lines, theme, room, "faults", &what, theme.style(Slot::Warn));
+            for fault in state.view.faults.iter().take(4) {
+                push_labeled(&mut lines, theme, room, "", &health::describe_fault(state, fault), text);
+            }
+            "Quit"
+        }
+    };
+    let below = draw_body(state, theme, area, buf, title, &lines, 3);
+    let mut pen = LineWriter::new(buf, below, 1, state);
+    for (at, choice) in pick.question.choices().iter().enumerate() {
+        let here = at == pick.chosen;
+        let text = if here { format!("({})", choice.label()) } else { format!(" {} ", choice.label()) };
+        pen.put(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
+    }
+    let keys = match pick.question {
+        Question::Disarm => "Enter confirms  Esc cancels",
+        Question::Quit => "Enter confirms  Esc cancels  Ctrl-C quits immediately",
+    };
+    LineWriter::new(buf, below, 2, state).put(keys, theme.style(Slot::Muted));
+}
+
+fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let lines =
+        impact_lines(state, &preview.impact, &preview.expected, "", theme.style(Slot::Warn), theme, text_width(area));
+    let below = draw_body(state, theme, area, buf, "Fault", &lines, 2);
+    let mut pen = LineWriter::new(buf, below, 1, state);
+    pen.put("Enter: do it", theme.style(Slot::Key)).put("  Esc: cancel", theme.style(Slot::Muted));
+}
+
+/// Returns the lines that describe an operation, its target, its duration and its forecast.
+fn impact_lines(
+    state: &State,
+    impact: &Impact,
+    expected: &str,
+    takes: &str,
+    style: Style,
+    theme: &Theme,
+    room: u16,
+) -> Vec<Vec<Span>> {
+    let text = theme.style(Slot::Text);
+    let mut lines = Vec::new();
+    push_labeled(&mut lines, theme, room, "do", format!("{}   {takes}", impact.line).trim_end(), style);
+    push_labeled(&mut lines, theme, room, "on", &format!("{}; {}", impact.object, impact.count), text);
+    let cluster = format!("{}   {}", sanitize(&state.view.name), header::mode_label(state));
+    push_labeled(&mut lines, theme, room, "cluster", &cluster, theme.style(Slot::Title));
+    push_labeled(&mut lines, theme, room, "lasts", impact.lasts, text);
+    push_labeled(&mut lines, theme, room, "expect", expected, text);
+    lines
+}
+
+fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let impact = &confirm.impact;
+    let takes = match (impact.leader, impact.quorum) {
+        (true, true) => "loses the leader and the QUORUM",
+        (false, true) => "loses the QUORUM",
+        (true, false) => "loses the leader",
+        (false, false) => "a drill in PRODUCTION",
+    };
+    let lines = impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));
+    let below = draw_body(state, theme, area, buf, "Confirm", &lines, 3);
+    let mut pen = LineWriter::new(buf, below, 1, state);
+    let label = format!("type {} to do it: ", impact.wants);
+    if width(&label) + 8 < below.width {
+        pen.put(&label, theme.style(Slot::Key));
+    } else {
+        pen.put("type its name: ", theme.style(Slot::Key));
+    }
+    draw_input(&mut pen, &confirm.typed, theme);
+    let mut pen = LineWriter::new(buf, below, 2, state);
+    match &confirm.error {
+        Some(error) => pen.put(error, theme.style(Slot::Error)),
+        None => pen.put("Enter alone or Esc cancels", theme.style(Slot::Muted)),
+    };
+}

@@ -1,0 +1,500 @@
+//! The drills panel: the list of drills, a drill's plan, its progress and its report.
+
+use std::sync::Arc;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+
+use super::dialog::{self, Dialog};
+use crate::drill::fault::StepFault;
+use crate::drill::file::{self, Step};
+use crate::drill::progress::DrillProgress;
+use crate::drill::watch::{LiveCondition, Ruling};
+use crate::drill::{Drill, DrillVerdict, catalog, names};
+use crate::insight;
+use crate::model::grammar::Grammar;
+use crate::model::impact::{self, Impact};
+use crate::model::{Access, Can, Capabilities, ClusterView, Operation, SessionMode, policy};
+use crate::tui::action::DrillsAction;
+use crate::tui::effect::Effect;
+use crate::tui::elements::Tone;
+use crate::tui::filters::matches_filter;
+use crate::tui::layout::centered;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{send, toast, warn};
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, wrap};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::{duration, exact_duration};
+
+/// The maximum width of the panel.
+const WIDTH: u16 = 116;
+/// The width of the name column.
+const NAME_WIDTH: u16 = 18;
+/// The width of the label column.
+const LABEL_WIDTH: usize = 10;
+
+/// The state of the open drills panel.
+#[derive(Clone, Debug)]
+pub struct DrillsPanel {
+    /// The listed drills, each with the name that `raft-tui drill run` accepts.
+    pub all: Arc<Vec<(&'static str, Drill)>>,
+    pub selected: usize,
+    /// Whether the plan of the selected drill is shown instead of the list.
+    pub is_open: bool,
+    /// Whether each step waits for Enter.
+    pub pauses: bool,
+    /// The scroll offset, in lines.
+    pub scroll: u16,
+}
+
+impl DrillsPanel {
+    /// Lists all built-in drills.
+    #[must_use]
+    pub fn listed() -> Self {
+        Self::matching("")
+    }
+
+    /// Lists the drills whose name or hypothesis contains every word of `words`.
+    #[must_use]
+    pub fn matching(words: &str) -> Self {
+        let all = catalog::DRILLS.iter().filter_map(|(name, text)| Some((*name, file::parse(text).ok()?)));
+        let all = all.filter(|(name, drill)| matches_filter(words, &format!("{name} {}", drill.hypothesis)));
+        Self { all: Arc::new(all.collect()), selected: 0, is_open: false, pauses: false, scroll: 0 }
+    }
+
+    /// Returns the selected drill and its name.
+    #[must_use]
+    pub fn picked(&self) -> Option<&(&'static str, Drill)> {
+        self.all.get(self.selected)
+    }
+}
+
+/// A drill started from the dashboard.
+#[derive(Clone, Debug)]
+pub struct DrillRun {
+    pub title: String,
+    pub progress: DrillProgress,
+    /// Whether the user has asked the drill to stop.
+    pub aborts: bool,
+    pub end: Option<DrillResult>,
+}
+
+/// The result of a finished drill.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DrillResult {
+    pub verdict: DrillVerdict,
+    /// The lines of the short text report.
+    pub lines: Vec<String>,
+    /// The directory of the full report, or the reason why no report was saved.
+    pub folder: Result<String, String>,
+}
+
+/// An update from the running drill.
+#[derive(Clone, Debug)]
+pub enum DrillUpdate {
+    Progress(DrillProgress),
+    Ended(DrillResult),
+}
+
+/// A request to start a drill.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DrillRequest {
+    /// The drill's name in the catalog.
+    pub name: &'static str,
+    /// Whether each step waits for Enter.
+    pub pauses: bool,
+    /// Whether the user has accepted that an attached cluster may lose its leader or majority.
+    pub confirmed: bool,
+}
+
+/// A drill's fault, resolved against the current state of the cluster.
+#[derive(Clone, Debug)]
+pub struct FaultPreview {
+    /// The fault's command line, with roles replaced by node names.
+    pub text: String,
+    /// The parsed operation, or `None` if the fault is an overload or is invalid.
+    pub operation: Option<Operation>,
+    pub impact: Option<Impact>,
+    /// The forecast for the fault, if one can be made.
+    pub expected: Option<String>,
+    /// The reason why this cluster cannot run the fault, if any.
+    pub impossible: Option<String>,
+}
+
+/// Previews the faults of `step` as if the step started now.
+#[must_use]
+pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar, step: &Step) -> Vec<FaultPreview> {
+    let roles = names::roles(view);
+    let new = names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>());
+    let one = |text: &String| {
+        let filled = names::fill(text, &roles, new).map_err(|why| why.0);
+        let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
+        let nothing =
+            FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, impossible: None };
+        match fault {
+            Err(why) => FaultPreview { impossible: Some(why), ..nothing },
+            Ok(StepFault::Overload(_)) => nothing,
+            Ok(StepFault::Operation(operation)) => {
+                let undo = impact::undo_all(&operation);
+                let cannot =
+                    std::iter::once(&operation).chain(&undo).find_map(|one| match policy::can(one, capabilities) {
+                        Can::No(why) => Some(why.to_owned()),
+                        Can::Yes => None,
+                    });
+                FaultPreview {
+                    text: grammar.print(&operation),
+                    impact: impact::of(view, &operation),
+                    // Times depend on the drill's load, which has not started yet.
+                    expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
+                    impossible: cannot,
+                    operation: Some(operation),
+                }
+            }
+        }
+    };
+    step.faults.iter().map(one).collect()
+}
+
+/// Opens the drills panel, which shows the running drill or else the list.
+pub(crate) fn open(state: &mut State) {
+    state.mode = InputMode::Drills(DrillsPanel::listed());
+}
+
+pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effect> {
+    let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
+    let (last, is_list) = (drills.all.len().saturating_sub(1), state.drill.is_none() && !drills.is_open);
+    match action {
+        DrillsAction::Up if is_list => drills.selected = drills.selected.saturating_sub(1),
+        DrillsAction::Down if is_list => drills.selected = (drills.selected + 1).min(last),
+        DrillsAction::Up => drills.scroll = drills.scroll.saturating_sub(1),
+        DrillsAction::Down => drills.scroll = drills.scroll.saturating_add(1).min(200),
+        DrillsAction::Pauses => drills.pauses = !drills.pauses,
+        DrillsAction::Abort => return stop_all(state),
+        DrillsAction::Go => return on_enter(state),
+        DrillsAction::Back if drills.is_open && state.drill.is_none() => (drills.is_open, drills.scroll) = (false, 0),
+        DrillsAction::Back => state.mode = InputMode::Browse,
+    }
+    Vec::new()
+}
+
+/// Handles Enter, which opens a drill's plan, starts the drill, confirms a step or closes the
+/// report.
+fn on_enter(state: &mut State) -> Vec<Effect> {
+    let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
+    drills.scroll = 0;
+    match &state.drill {
+        Some(run) if run.end.is_some() => {
+            (state.drill, drills.is_open) = (None, false);
+            Vec::new()
+        }
+        Some(run) if run.progress.question.is_some() => vec![Effect::AnswerDrill],
+        Some(_) => warn(state, "the drill is running: ! stops it, Esc shows the cluster"),
+        None if !drills.is_open => {
+            drills.is_open = drills.picked().is_some();
+            Vec::new()
+        }
+        None => confirm_and_start(state),
+    }
+}
+
+/// Starts the selected drill. Asks for confirmation in production, or if an attached cluster would
+/// lose its leader or majority.
+fn confirm_and_start(state: &mut State) -> Vec<Effect> {
+    let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
+    let Some((name, drill)) = drills.picked() else { return Vec::new() };
+    let wish = DrillRequest { name, pauses: drills.pauses, confirmed: false };
+    if !matches!(state.view.session.mode, SessionMode::Own) && !state.view.session.mode.allows(Access::Chaos) {
+        return warn(state, "read-only: press A and arm for a drill");
+    }
+    let faults: Vec<_> =
+        drill.steps.iter().flat_map(|step| preview(&state.view, &state.capabilities, state.grammar, step)).collect();
+    if let Some(why) = faults.iter().find_map(|fault| fault.impossible.clone()) {
+        return warn(state, &format!("cannot run here: {why}"));
+    }
+    let worst = faults
+        .into_iter()
+        .filter_map(|fault| fault.operation.zip(fault.impact))
+        .min_by_key(|(_, impact)| impact.is_mild());
+    match worst {
+        Some((operation, impact)) if state.attachment.is_production => {
+            dialog::open_confirm(state, operation, Impact { wants: sanitize(&state.view.name), ..impact });
+        }
+        None if state.attachment.is_production => {
+            return warn(
+                state,
+                "in production, run this drill with `raft-tui drill run`, which asks for the cluster's name",
+            );
+        }
+        Some((operation, _)) if dialog::confirm(state, &operation) => {}
+        _ => return start(state, wish),
+    }
+    if let InputMode::Dialog(Dialog::Confirm(confirm)) = &mut state.mode {
+        confirm.drill = Some(DrillRequest { confirmed: true, ..wish });
+    }
+    Vec::new()
+}
+
+pub(crate) fn start(state: &mut State, wish: DrillRequest) -> Vec<Effect> {
+    let mut drills = DrillsPanel::listed();
+    drills.selected = drills.all.iter().position(|(name, _)| *name == wish.name).unwrap_or(0);
+    let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
+    (state.mode, state.search) = (InputMode::Drills(drills), None);
+    state.drill =
+        Some(DrillRun { title, progress: crate::drill::progress::DrillProgress::default(), aborts: false, end: None });
+    vec![Effect::StartDrill(wish)]
+}
+
+/// Performs the emergency stop: ends the drill and the load, and heals all faults, as far as the
+/// session allows.
+pub fn stop_all(state: &mut State) -> Vec<Effect> {
+    if state.replay.is_some() {
+        return vec![Effect::StopAll];
+    }
+    // Effects are performed from the last to the first.
+    let mut effects = Vec::new();
+    if !state.view.faults.is_empty() && policy::of(&Operation::Heal).is_met(&state.view.session) {
+        effects.extend(send(state, Operation::Heal));
+    }
+    if state.view.load.is_some() && policy::of(&Operation::LoadStop).is_met(&state.view.session) {
+        effects.extend(send(state, Operation::LoadStop));
+    }
+    if let Some(run) = state.drill.as_mut().filter(|run| run.end.is_none()) {
+        run.aborts = true;
+        effects.push(Effect::AbortDrill);
+    }
+    if effects.is_empty() {
+        return warn(state, "nothing to stop: no drill, no load, and no fault that this console may heal");
+    }
+    effects
+}
+
+/// Stores the running drill's progress or result.
+pub(crate) fn on_update(state: &mut State, news: DrillUpdate) {
+    let Some(run) = &mut state.drill else { return };
+    state.dirty = true;
+    match news {
+        DrillUpdate::Progress(progress) => run.progress = progress,
+        DrillUpdate::Ended(end) => {
+            let text = format!("{}: {}; D shows the report", run.title, end.verdict);
+            run.end = Some(end);
+            if !matches!(state.mode, InputMode::Drills(_)) {
+                toast(state, Tone::Info, text);
+            }
+        }
+    }
+}
+
+type Lines = Vec<Vec<Span>>;
+
+pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let muted = theme.style(Slot::Muted);
+    let columns = WIDTH.min(area.width).saturating_sub(4);
+    let (title, note, lines, at) = match (&state.drill, drills.picked()) {
+        (Some(run), _) => match &run.end {
+            Some(end) => (run.title.clone(), "Enter: go back", report_lines(end, theme, columns), drills.scroll),
+            None => (
+                run.title.clone(),
+                "Esc hides; the drill continues",
+                progress_lines(run, theme, columns),
+                drills.scroll,
+            ),
+        },
+        (None, Some((_, drill))) if drills.is_open => {
+            (drill.name.clone(), "not started", plan_lines(state, drills, theme, columns), drills.scroll)
+        }
+        (None, _) => {
+            (String::from("Drills"), "/ searches  Enter shows what it does", list_lines(drills, theme, columns), 0)
+        }
+    };
+    let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
+    let mut place = centered(area, WIDTH, rows.saturating_add(2));
+    if state.drill.is_some() {
+        // Dock the panel at the bottom, so that the cluster stays visible during the drill.
+        place = Rect { y: area.bottom() - place.height, height: place.height, ..area };
+    }
+    clear(theme, place, buf);
+    let note = [span(note, muted)];
+    let inner = draw_frame(
+        state,
+        theme,
+        place,
+        buf,
+        &PaneFrame { title: &sanitize(&title), note: &note, focused: true, boxed: true },
+    );
+    let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    // The selected line of the list is always seen.
+    let is_list = state.drill.is_none() && !drills.is_open;
+    let selected = if is_list { u16::try_from(drills.selected).unwrap_or(0) } else { 0 };
+    let most = rows.saturating_sub(inner.height);
+    let wrapped = if is_list { rows.saturating_sub(u16::try_from(drills.all.len().max(1)).unwrap_or(rows)) } else { 0 };
+    let selected = selected..selected + wrapped + 1;
+    let first = at.max(selected.end.saturating_sub(inner.height)).min(most);
+    for (row, line) in (0..inner.height).zip(lines.iter().skip(usize::from(first))) {
+        if is_list && selected.contains(&(row + first)) {
+            buf.set_style(Rect { y: inner.y + row, height: 1, ..inner }, theme.style(Slot::Selection));
+        }
+        LineWriter::new(buf, inner, row, state).spans(line);
+    }
+}
+
+/// Appends a label and a value, wrapping the value as needed.
+fn push_labeled(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, style: Style) {
+    for (at, part) in wrap(&sanitize(value), columns.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate() {
+        let label = format!("{:<LABEL_WIDTH$}", if at == 0 { word } else { "" });
+        lines.push(vec![span(label, theme.style(Slot::Muted)), span(part, style)]);
+    }
+}
+
+/// Returns one line per drill. The selected drill's hypothesis is wrapped over further lines.
+fn list_lines(drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
+    if drills.all.is_empty() {
+        return vec![vec![span("no matching drills", theme.style(Slot::Muted))]];
+    }
+    let mut lines = Lines::new();
+    for (at, (name, drill)) in drills.all.iter().enumerate() {
+        let columns = if at == drills.selected { columns.saturating_sub(NAME_WIDTH) } else { u16::MAX };
+        for (row, part) in wrap(&drill.hypothesis, columns).into_iter().enumerate() {
+            let name = format!("{:<width$}", if row == 0 { name } else { "" }, width = usize::from(NAME_WIDTH));
+            lines.push(vec![span(name, theme.style(Slot::Key)), span(part, theme.style(Slot::Text))]);
+        }
+    }
+    lines
+}
+
+/// Returns the lines that describe what the selected drill would do now.
+fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
+    let Some((name, drill)) = drills.picked() else { return Lines::new() };
+    let (text, muted) = (theme.style(Slot::Text), theme.style(Slot::Muted));
+    let mut lines = Lines::new();
+    push_labeled(&mut lines, theme, columns, "expected", &drill.hypothesis, theme.style(Slot::Title));
+    if let Some(why) = &drill.why {
+        push_labeled(&mut lines, theme, columns, "question", why, muted);
+    }
+    for (number, step) in (1..).zip(&drill.steps) {
+        lines.push(Vec::new());
+        let lasts = exact_duration(step.ttl_us);
+        push_labeled(
+            &mut lines,
+            theme,
+            columns,
+            &format!("step {number}"),
+            &format!("{}, for {lasts}", step.note),
+            text,
+        );
+        for fault in preview(&state.view, &state.capabilities, state.grammar, step) {
+            push_fault(&mut lines, theme, columns, &fault);
+        }
+        for text in &step.meanwhile {
+            push_labeled(&mut lines, theme, columns, "meanwhile", text, muted);
+        }
+        let conditions = step.expect.iter().chain(&step.after).map(ToString::to_string).collect::<Vec<_>>();
+        push_labeled(&mut lines, theme, columns, "checks", &conditions.join("; "), muted);
+    }
+    lines.push(Vec::new());
+    let pauses = if drills.pauses { "each step waits for Enter" } else { "without pauses" };
+    push_labeled(
+        &mut lines,
+        theme,
+        columns,
+        "Enter",
+        &format!("runs it on this cluster, {pauses} (p changes that)"),
+        text,
+    );
+    push_labeled(&mut lines, theme, columns, "command", &format!("raft-tui drill run {name}"), muted);
+    lines
+}
+
+fn push_fault(lines: &mut Lines, theme: &Theme, columns: u16, fault: &FaultPreview) {
+    push_labeled(lines, theme, columns, "fault", &fault.text, theme.style(Slot::Input));
+    if let Some(why) = &fault.impossible {
+        return push_labeled(lines, theme, columns, "", &format!("cannot run here: {why}"), theme.style(Slot::Bad));
+    }
+    if let Some(impact) = &fault.impact {
+        let slot = if impact.is_mild() { Slot::Text } else { Slot::Warn };
+        push_labeled(
+            lines,
+            theme,
+            columns,
+            "affects",
+            &format!("{}; {}", impact.object, impact.count),
+            theme.style(slot),
+        );
+    }
+    if let Some(expected) = &fault.expected {
+        push_labeled(lines, theme, columns, "forecast", expected, theme.style(Slot::Text));
+    }
+}
+
+const fn verdict_slot(verdict: DrillVerdict) -> Slot {
+    match verdict {
+        DrillVerdict::Held => Slot::Ok,
+        DrillVerdict::Refused | DrillVerdict::Inconclusive | DrillVerdict::Aborted => Slot::Warn,
+        DrillVerdict::Broke | DrillVerdict::Violated => Slot::Bad,
+    }
+}
+
+/// Returns the lines that describe the running drill's progress.
+fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
+    let progress = &run.progress;
+    let mut lines = Lines::new();
+    for (verdict, why) in &progress.steps {
+        push_labeled(&mut lines, theme, columns, &verdict.to_string(), why, theme.style(verdict_slot(*verdict)));
+    }
+    let doing = if run.aborts { "healing its faults and stopping" } else { &progress.doing };
+    push_labeled(&mut lines, theme, columns, &duration(progress.at_us), doing, theme.style(Slot::Title));
+    for fault in &progress.faults {
+        let left = duration(progress.left_us);
+        push_labeled(
+            &mut lines,
+            theme,
+            columns,
+            "fault",
+            &format!("{fault}, for {left} more"),
+            theme.style(Slot::Warn),
+        );
+    }
+    lines.extend(progress.conditions.iter().map(|condition| condition_line(condition, theme)));
+    if let Some(question) = &progress.question {
+        lines.push(Vec::new());
+        push_labeled(&mut lines, theme, columns, "Enter", question, theme.style(Slot::Key));
+    }
+    lines.push(Vec::new());
+    push_labeled(&mut lines, theme, columns, "!", "heals its faults and stops the drill", theme.style(Slot::Muted));
+    lines
+}
+
+/// Formats a condition with its status and its currently observed value.
+fn condition_line(LiveCondition { condition, ruling, is_true, seen }: &LiveCondition, theme: &Theme) -> Vec<Span> {
+    let (word, slot) = match (ruling, is_true) {
+        (Some(Ruling::Held), _) => ("ok", Slot::Ok),
+        (Some(Ruling::Failed), _) => ("FAILED", Slot::Bad),
+        (Some(Ruling::Unknown), _) => ("unknown", Slot::Warn),
+        (None, true) => ("true now", Slot::Text),
+        (None, false) => ("not now", Slot::Muted),
+    };
+    vec![
+        span(format!("{word:<LABEL_WIDTH$}"), theme.style(slot)),
+        span(sanitize(condition), theme.style(Slot::Text)),
+        span(format!(": {}", sanitize(seen)), theme.style(Slot::Muted)),
+    ]
+}
+
+fn report_lines(end: &DrillResult, theme: &Theme, columns: u16) -> Lines {
+    let mut lines = Lines::new();
+    for (at, line) in end.lines.iter().enumerate() {
+        let style = theme.style(if at == 0 { verdict_slot(end.verdict) } else { Slot::Text });
+        let indent = line.len() - line.trim_start().len();
+        let parts = wrap(&sanitize(line.trim_start()), columns.saturating_sub(u16::try_from(indent).unwrap_or(0)));
+        lines.extend(parts.into_iter().map(|part| vec![span(format!("{:indent$}{part}", ""), style)]));
+    }
+    lines.push(Vec::new());
+    let (where_it_is, slot) = match &end.folder {
+        Ok(folder) => (format!("{folder}/drill.html"), Slot::Key),
+        Err(why) => (why.clone(), Slot::Warn),
+    };
+    push_labeled(&mut lines, theme, columns, "report", &where_it_is, theme.style(slot));
+    lines
+}

@@ -1,0 +1,105 @@
+//! The detail page of a log entry: its command, its timestamps and its state on each node.
+//!
+//! Anything that this console did not observe is shown as unknown.
+
+use std::collections::BTreeMap;
+
+use super::page::{label, labeled};
+use crate::insight;
+use crate::insight::logs::{Cell, cell};
+use crate::model::{EntryContent, Topic};
+use crate::raft::{Index, NodeId, format_node_ids};
+use crate::tui::layout;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::util::units::clock;
+
+/// Returns the description, term and style for an entry's state on one node.
+fn describe_cell(cell: Cell) -> (&'static str, Option<u64>, Slot) {
+    match cell {
+        Cell::Unknown => ("unknown", None, Slot::Unknown),
+        Cell::Missing => ("missing", None, Slot::Warn),
+        Cell::Snapshot => ("in a snapshot", None, Slot::EntrySnapshot),
+        Cell::Conflict(term) => ("in conflict with the leader", Some(term), Slot::EntryConflict),
+        Cell::Pending(term) => ("not committed", Some(term), Slot::Warn),
+        Cell::Committed(term) => ("committed", Some(term), Slot::Text),
+        Cell::Applied(term) => ("applied", Some(term), Slot::Ok),
+    }
+}
+
+/// Lists the nodes that have persisted the entry according to the leader, with an upper bound on
+/// the time.
+fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Option<String> {
+    let leader = context.leader?;
+    let own = leader.status().filter(|status| status.durable >= index).map(|_| leader.id);
+    let others = leader.followers.iter().flatten().filter(|peer| peer.match_index >= Some(index)).map(|peer| peer.id);
+    let mut all: Vec<_> = own.into_iter().chain(others).collect();
+    all.sort_unstable();
+    if all.is_empty() {
+        return Some("none yet".to_owned());
+    }
+    // Group the nodes by the leader report in which their acknowledgment first appeared.
+    let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();
+    for node in all {
+        known.entry(state.told.on_disk_us(node, index)).or_default().push(node);
+    }
+    let by = |(us, nodes): (&Option<u64>, &Vec<NodeId>)| match us {
+        Some(us) => format!("{} by {}", format_node_ids(nodes), clock(*us)),
+        None => format_node_ids(nodes),
+    };
+    Some(known.iter().map(by).collect::<Vec<_>>().join(", "))
+}
+
+pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) -> Vec<Vec<Span>> {
+    let context = DrawContext::new(state, theme);
+    let mut lines = Vec::new();
+    let mut say = |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, value, slot, theme, columns));
+    let command = state.told.command(index);
+    // Where logs differ, the page is about the selected node's entry.
+    let holder = state.selected_node().filter(|node| node.term_at(index).is_some()).or(context.leader);
+    let is_conflict = holder.is_some_and(|node| matches!(cell(node, context.leader, index), Cell::Conflict(_)));
+    let content = holder.and_then(|node| node.content_at(index)).map(EntryContent::text);
+    match command.filter(|_| !is_conflict).map(|(command, _)| command).or(content) {
+        Some(command) => say("command", command, Slot::Text),
+        None => {
+            say("command", "unknown: no node has reported it to this console", Slot::Muted);
+        }
+    }
+    if let Some(term) = holder.and_then(|node| node.term_at(index)) {
+        say("term", &term.to_string(), Slot::Text);
+    }
+    if let Some((marked, chain)) = state.told.chain(index).filter(|_| !is_conflict) {
+        let until = if marked == index { "here".to_owned() } else { format!("entry {marked}") };
+        say("chain", &format!("{chain}: the log up to {until}"), Slot::Text);
+    }
+    let stages = [
+        ("proposed", state.told.proposed_us(index)),
+        ("committed", state.told.committed_us(index)),
+        ("applied", command.map(|(_, at_us)| at_us)),
+    ];
+    let stages: Vec<_> = stages.iter().filter_map(|(what, us)| Some(format!("{what} {}", clock((*us)?)))).collect();
+    if !stages.is_empty() && !is_conflict {
+        say("times", &stages.join(", "), Slot::Text);
+    }
+    if let Some(who) = acknowledged(state, &context, index).filter(|_| !is_conflict) {
+        say("on disk", &who, Slot::Text);
+    }
+    let why = insight::answer(&state.view, Topic::Entry(index)).reason;
+    say("state", &sanitize(&why.to_string()), if why.is_good() { Slot::Text } else { Slot::Warn });
+    lines.push(Vec::new());
+    let wide = usize::from(layout::name_width(state)) + 2;
+    for node in &state.view.nodes {
+        let (word, term, slot) = describe_cell(cell(node, context.leader, index));
+        let (role, style) = context.role(node, true);
+        let text = term.map_or_else(|| word.to_owned(), |term| format!("{word}, term {term}"));
+        let old = if context.is_fresh(node) { "" } else { " in its last report" };
+        lines.push(vec![
+            span(format!("{:<wide$}", node.id.to_string()), style),
+            span(label(role.split(' ').next().unwrap_or_default()), style),
+            span(format!("{text}{old}"), theme.style(slot)),
+        ]);
+    }
+    lines
+}

@@ -1,0 +1,230 @@
+//! The events pane, which lists pinned events, pending requests and then all events, newest first.
+
+use std::time::Duration;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use crate::model::Hosting;
+use crate::tui::action::BrowseAction;
+use crate::tui::elements::Pane;
+use crate::tui::event_log::{EventCursor, EventLine, Routine};
+use crate::tui::filters::matches_filter;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width, wrap};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::text::utc;
+use crate::util::units::{clock, duration};
+
+/// The width of the time column.
+const TIME_WIDTH: u16 = 9;
+/// The length of a date such as `2026-11-22`.
+const DATE_LEN: usize = 10;
+/// The maximum number of rows per event.
+const MAX_EVENT_ROWS: usize = 3;
+
+/// Returns whether an event is shown. A filter searches all events, not only milestones.
+#[must_use]
+pub fn shows_event(state: &State, line: &EventLine) -> bool {
+    if state.filters.events.is_empty() {
+        state.shows_all_events || line.milestone.is_some()
+    } else {
+        matches_filter(&state.filters.events, event_text(state, line))
+    }
+}
+
+#[must_use]
+pub fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
+    line.milestone.as_ref().filter(|_| !state.shows_all_events).unwrap_or(&line.text)
+}
+
+/// Returns the serial number of the newest event that is shown.
+#[must_use]
+pub fn newest_event(state: &State) -> Option<u64> {
+    state.events.lines.iter().rfind(|line| shows_event(state, line)).map(|line| line.serial)
+}
+
+/// Moves the selection by `by` events. Positive values move to older events.
+pub(crate) fn move_selection(state: &mut State, by: i64) {
+    let rows = usize::from(layout::areas(state.width, state.height, state).event_rows().max(1));
+    let lines = state.events.lines.iter().rev().filter(|line| shows_event(state, line));
+    let shown: Vec<u64> = lines.map(|line| line.serial).collect();
+    let Some(last) = shown.len().checked_sub(1) else { return };
+    // The list is sorted newest first. A line that is now hidden maps to the next older line.
+    let place = |serial: u64| shown.iter().position(|one| *one <= serial).unwrap_or(last);
+    let (top, now) = state.events.at.map_or((0, 0), |at| (place(at.top), place(at.selected)));
+    let moved = if state.events.at.is_none() && by == 1 { 0 } else { by };
+    let selected = now.saturating_add_signed(isize::try_from(moved).unwrap_or(isize::MAX)).min(last);
+    if by < 0 && selected == 0 && now == 0 {
+        state.events.at = None;
+        return;
+    }
+    let top = top.min(selected).max((selected + 1).saturating_sub(rows));
+    state.events.at = Some(EventCursor { top: shown[top], selected: shown[selected] });
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let glyphs = Glyphs::of(state.ascii);
+    let areas = layout::areas(state.width, state.height, state);
+    let muted = theme.style(Slot::Muted);
+    let newest = state.events.newest();
+    let note = frame_note(state, theme);
+    let focused = state.focus == Pane::Events;
+    let frame = PaneFrame { title: "What happened", note: &note, focused, boxed: areas.boxed };
+    let inner = draw_frame(state, theme, area, buf, &frame);
+    let inner = draw_pins(state, theme, inner, buf);
+    let mut row = 0;
+    // At most half of the panel, so that what happens is always seen too.
+    let wishes = usize::from(inner.height.div_ceil(2)).min(state.asked.len());
+    for asked in state.asked.iter().rev().take(wishes) {
+        let text = format!("waiting: {} {}", asked.line, glyphs.ellipsis);
+        LineWriter::new(buf, inner, row, state).skip(2).put(&text, theme.style(Slot::Info));
+        row += 1;
+    }
+    let columns = inner.width.saturating_sub(2 + TIME_WIDTH + 1);
+    let selected = state.events.at.filter(|_| focused).map(|at| at.selected);
+    let older = |from: u64| {
+        let lines = state.events.lines.iter().rev().skip_while(move |line| line.serial > from);
+        lines.filter(|line| shows_event(state, line)).map(|line| line.serial).next()
+    };
+    let first = top_serial(state, columns, inner.height - row.min(inner.height), glyphs).or(newest);
+    let mut serial = first.and_then(older);
+    while row < inner.height
+        && let Some(now) = serial
+        && let Some(line) = state.events.line(now)
+    {
+        let is_selected = selected == Some(now);
+        let rows = wrap_event(state, line, columns, glyphs);
+        if is_selected {
+            let height = u16::try_from(rows.len()).unwrap_or(1).min(inner.height - row);
+            let band = Rect { y: inner.y + row, height, ..inner };
+            buf.set_style(band.intersection(buf.area), theme.style(Slot::Selection));
+        }
+        let last = rows.len().saturating_sub(1);
+        for (at, text) in rows.iter().enumerate() {
+            let mut pen = LineWriter::new(buf, inner, row, state);
+            if at == 0 {
+                pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
+                pen.field(&[span(format_time(state, line), muted)], TIME_WIDTH, false).skip(1);
+            } else {
+                pen.skip(2 + TIME_WIDTH + 1);
+            }
+            pen.put(text, tone_style(theme, line.tone));
+            if at == last {
+                pen.put(&repeat_suffix(line), muted);
+                if is_selected && let Some(cause) = &line.cause {
+                    pen.put(&format!("  because: {cause}"), muted);
+                }
+            }
+            row += 1;
+        }
+        serial = now.checked_sub(1).and_then(older);
+    }
+}
+
+/// Pinned events, in at most half of the rows. Returns the rest.
+fn draw_pins(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
+    let rows = (state.pins.events.len() as u16).min(area.height / 2);
+    for (row, line) in (0..rows).zip(state.pins.events.iter().rev()) {
+        let mut pen = LineWriter::new(buf, area, row, state);
+        pen.put("* ", theme.style(Slot::Key)).field(
+            &[span(format_time(state, line), theme.style(Slot::Muted))],
+            TIME_WIDTH,
+            false,
+        );
+        pen.skip(1).put(event_text(state, line), tone_style(theme, line.tone));
+    }
+    Rect { y: area.y + rows, height: area.height - rows, ..area }
+}
+
+/// Returns the frame's note about masking, the filter and the scroll position.
+fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
+    let muted = theme.style(Slot::Muted);
+    let newest = state.events.newest();
+    let note = match (state.events.at, newest) {
+        (_, None) => span("nothing yet", muted),
+        (None, Some(_)) => {
+            let other = if state.shows_all_events { "milestones only" } else { "all events" };
+            span(format!("{} {other}", state.keymap.key_of(BrowseAction::AllEvents)), muted)
+        }
+        (Some(at), Some(_)) if newest_event(state) > Some(at.top) => {
+            let newer = state.events.lines.iter().filter(|line| line.serial > at.top && shows_event(state, line));
+            span(format!("{} newer  F follow", newer.count()), theme.style(Slot::Info))
+        }
+        (Some(_), Some(_)) => span("F follow", muted),
+    };
+    let filter = &state.filters.events;
+    let note = if filter.is_empty() {
+        note
+    } else {
+        span(format!("/{}  Esc shows all", sanitize(filter)), theme.style(Slot::Info))
+    };
+    let masked = if state.view.session.values_masked { "values masked  " } else { "" };
+    [span(masked, muted), note]
+}
+
+/// Formats an event's time, normally as cluster time.
+///
+/// Cluster time starts at zero for each console, so attached clusters and journal events use UTC
+/// instead: the time of day for today, and otherwise the date.
+pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
+    let Some(unix_us) =
+        line.unix_us.filter(|us| *us > 0 && (line.earlier || state.view.session.hosting == Hosting::Attached))
+    else {
+        return clock(line.at_us);
+    };
+    let at = utc(Duration::from_micros(unix_us));
+    let today = utc(Duration::from_micros(state.view.unix_us));
+    let part = if at.get(..DATE_LEN) == today.get(..DATE_LEN) { DATE_LEN + 1..DATE_LEN + 9 } else { 0..DATE_LEN };
+    let part = at.get(part).unwrap_or_default();
+    part.strip_prefix("20").filter(|day| day.contains('-')).unwrap_or(part).to_owned()
+}
+
+/// Formats the repeat count and duration of a merged line. Returns an empty string for a single
+/// event.
+fn repeat_suffix(line: &EventLine) -> String {
+    match line.times {
+        0 | 1 => String::new(),
+        times if line.last_us > line.at_us => format!("  x{times} in {}", duration(line.last_us - line.at_us)),
+        times => format!("  x{times}"),
+    }
+}
+
+/// Wraps an event's text over a few rows. Commits, applies and repeated events get only one row.
+fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Vec<String> {
+    let text = glyphs.spell(event_text(state, line));
+    let times = width(&repeat_suffix(line));
+    if line.times > 1 || line.routine.is_some_and(Routine::is_work) {
+        return vec![truncate_at_word(&text, columns.saturating_sub(times), glyphs)];
+    }
+    let mut rows = wrap(&text, columns);
+    if rows.len() > MAX_EVENT_ROWS {
+        let rest = rows.split_off(MAX_EVENT_ROWS - 1).join(" ");
+        rows.push(truncate_at_word(&rest, columns, glyphs));
+    }
+    rows
+}
+
+/// Returns the serial number of the top line, chosen so that the selection fits within `rows`.
+fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option<u64> {
+    let at = state.events.at?;
+    let height = |serial| state.events.line(serial).map_or(1, |line| wrap_event(state, line, columns, glyphs).len());
+    let mut room = usize::from(rows).saturating_sub(height(at.selected));
+    let mut top = at.selected;
+    let newer = |than: u64| {
+        let mut lines = state.events.lines.iter().skip_while(move |line| line.serial <= than);
+        lines.find(|line| shows_event(state, line)).map(|line| line.serial)
+    };
+    while let Some(next) = newer(top).filter(|next| *next <= at.top && height(*next) <= room) {
+        room -= height(next);
+        top = next;
+    }
+    Some(top)
+}

@@ -1,0 +1,71 @@
+//! The Forecasts page, which lists forecasts and their outcomes, newest first.
+//!
+//! The score also counts forecasts that are no longer listed.
+
+use super::page::labeled;
+use crate::insight;
+use crate::model::{ClusterView, Judgement, PastForecast, grammar};
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::util::units::clock;
+
+/// The maximum width of the page.
+pub(crate) const WIDTH: u16 = 116;
+
+/// Returns whether the forecast turned out to be wrong.
+pub fn is_wrong(past: &PastForecast) -> bool {
+    matches!(past.judged, Some(Judgement::Wrong { .. }))
+}
+
+/// Returns the number of the newest wrong forecast that is older than `shown`.
+pub(crate) fn previous_wrong(view: &ClusterView, shown: Option<u64>) -> Option<u64> {
+    let wrong = view.forecast_log.forecasts.iter().rev().filter(|past| is_wrong(past));
+    wrong.map(|past| past.number).find(|number| shown.is_none_or(|shown| *number < shown))
+}
+
+const fn slot(judged: Option<&Judgement>) -> Slot {
+    match judged {
+        Some(Judgement::Right { .. }) => Slot::Ok,
+        Some(Judgement::Wrong { .. }) => Slot::Bad,
+        Some(Judgement::Undecided(_)) | None => Slot::Muted,
+    }
+}
+
+fn outcome_name(past: &PastForecast) -> &'static str {
+    past.judged.as_ref().map_or("open", Judgement::name)
+}
+
+/// Returns the lines for the forecast numbered `shown`, or else for the list of forecasts.
+pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u64>) -> Vec<Vec<Span>> {
+    let forecasts = &state.view.forecast_log.forecasts;
+    let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
+    if let Some(past) = forecasts.iter().find(|past| Some(past.number) == shown) {
+        return forecast_lines(state, past, theme, columns);
+    }
+    let score = state.view.forecast_log.score;
+    let mut lines = vec![vec![span(insight::score_words(&score), text)], Vec::new()];
+    for past in forecasts.iter().rev() {
+        let mut said =
+            labeled(outcome_name(past), &sanitize(&insight::judged(past)), slot(past.judged.as_ref()), theme, columns);
+        lines.append(&mut said);
+    }
+    if forecasts.is_empty() {
+        lines.push(vec![span("no forecasts yet: crash a node or cut a link to get one", muted)]);
+    } else if forecasts.iter().any(is_wrong) {
+        lines.extend([Vec::new(), vec![span("Enter opens the last one that was wrong", muted)]]);
+    }
+    lines
+}
+
+fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
+    let forecast = &past.forecast;
+    let mut lines = Vec::new();
+    let mut say =
+        |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
+    say("did", &grammar::print(&forecast.operation), Slot::Text);
+    say("when", &clock(past.at_us), Slot::Text);
+    say("expected", &insight::forecast_sentence(&state.view, forecast), Slot::Text);
+    say(outcome_name(past), &insight::outcome_in_words(past), slot(past.judged.as_ref()));
+    lines
+}

@@ -1,0 +1,107 @@
+//! The list of Raft groups: typing filters it, and Enter opens the selected group.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::search::FilteredList;
+use crate::insight::group_list::{GroupHealth, GroupState};
+use crate::session::groups::SurveyResult;
+use crate::tui::action::OverlayAction;
+use crate::tui::effect::Effect;
+use crate::tui::elements::Tone;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::toast;
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::span;
+use crate::tui::widgets::writer::{LineWriter, draw_input};
+use crate::util::text::{clip, columns};
+
+/// Returns the groups that match the filter of the open list.
+pub fn matching_groups(state: &State) -> Vec<&GroupHealth> {
+    let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, &state.groups) else { return Vec::new() };
+    let wanted = list.filter.value().to_lowercase();
+    groups.groups().iter().filter(|group| wanted.is_empty() || group.name.to_lowercase().contains(&wanted)).collect()
+}
+
+fn selected(state: &State) -> Option<String> {
+    let InputMode::Groups(list) = &state.mode else { return None };
+    Some(matching_groups(state).get(list.selected)?.name.clone())
+}
+
+pub(crate) fn open(state: &mut State) {
+    if state.groups.is_some() {
+        state.mode = InputMode::Groups(FilteredList::default());
+    } else {
+        toast(state, Tone::Warn, "there is no list: attach to a cluster that has many Raft groups".to_owned());
+    }
+}
+
+/// Replaces the list of groups. The selection follows its group, unless the top row is selected.
+pub fn replace(state: &mut State, groups: SurveyResult) {
+    let name = selected(state);
+    (state.groups, state.dirty) = (Some(groups), true);
+    let place = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
+    if let InputMode::Groups(list) = &mut state.mode
+        && list.selected > 0
+    {
+        list.selected = place.unwrap_or(0);
+    }
+}
+
+pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page: usize) -> Vec<Effect> {
+    let last = matching_groups(state).len().saturating_sub(1);
+    let InputMode::Groups(FilteredList { selected: place, .. }) = &mut state.mode else { return Vec::new() };
+    match action {
+        OverlayAction::Run => return selected(state).map(Effect::OpenGroup).into_iter().collect(),
+        OverlayAction::Close => state.mode = InputMode::Browse,
+        _ => *place = action.scroll(*place, page, last),
+    }
+    Vec::new()
+}
+
+pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let Some(groups) = &state.groups else { return };
+    clear(theme, area, buf);
+    let (muted, glyphs) = (theme.style(Slot::Muted), Glyphs::of(state.ascii));
+    let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
+    let inner = draw_frame(
+        state,
+        theme,
+        area,
+        buf,
+        &PaneFrame { title: &title, note: &[span("Enter opens  Esc closes", muted)], focused: true, boxed: true },
+    );
+    let mut pen = LineWriter::new(buf, inner, 0, state);
+    pen.skip(1).put("search ", theme.style(Slot::Key));
+    draw_input(&mut pen, &list.filter, theme);
+    let (all, height) = (matching_groups(state), usize::from(inner.height.saturating_sub(2)).max(1));
+    if all.is_empty() {
+        LineWriter::new(buf, inner, 2, state)
+            .skip(1)
+            .put(groups.as_ref().map_or_else(String::as_str, |_| "no group matches"), muted);
+        return;
+    }
+    let visible = || all.iter().enumerate().skip(list.selected / height * height).take(height);
+    let mut rows: Vec<_> = std::iter::once(GroupHealth::HEADING.map(String::from))
+        .chain(visible().map(|(_, group)| group.cells()))
+        .collect();
+    for [name, ..] in &mut rows {
+        *name = glyphs.spell(&clip(name, usize::from(inner.width) * 2 / 5)).into_owned();
+    }
+    let lines = columns(&rows);
+    LineWriter::new(buf, inner, 1, state).skip(2).put(&lines[0], theme.style(Slot::Heading));
+    for ((y, (place, group)), line) in (2..inner.height).zip(visible()).zip(&lines[1..]) {
+        let slot = match group.state {
+            GroupState::Critical => Slot::Bad,
+            GroupState::Warning => Slot::Warn,
+            GroupState::Ok => Slot::Text,
+        };
+        if place == list.selected {
+            buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }, theme.style(Slot::Selection));
+            LineWriter::new(buf, inner, y, state).put(glyphs.mark, theme.style(Slot::Key));
+        }
+        LineWriter::new(buf, inner, y, state).skip(2).put(line, theme.style(slot));
+    }
+}

@@ -1,0 +1,246 @@
+//! The header: who leads, how many nodes are up, whether writes work, and the clock.
+//!
+//! It is one line for the console's own cluster. An attached console also names the cluster and its
+//! permissions, and has a second line for writes and problems.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::{dialog, health};
+use crate::insight;
+use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
+use crate::raft::NodeId;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::Areas;
+use crate::tui::seek::{Position, SPEEDS};
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::status_line::{self, EXPANDABLE, StatusItem, status_item};
+use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, width};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::{age, minutes, or_dash};
+
+/// The minimum terminal width for the long form of the session mode.
+const LONG_MODE_WIDTH: u16 = 80;
+/// The minimum terminal width for the long forms of the pace and the clock.
+const LONG_CLOCK_WIDTH: u16 = 110;
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    let (area, view) = (areas.header, &*insight::as_running(&state.view));
+    buf.set_style(area, theme.style(Slot::Bar));
+    let mut first = identity(state, theme);
+    first.extend([leadership(state, view, theme), nodes_up(view, theme)]);
+    first.extend(joint(view, theme));
+    let mut writes = health::summary(state, view, theme);
+    if areas.verdict.is_empty() {
+        first.extend(writes);
+    } else {
+        writes.extend(health::problems(state, view, theme));
+        status_line::write(LineWriter::new(buf, areas.verdict, 0, state).skip(1), writes);
+    }
+    // Drop the clock if the essential items would not fit otherwise.
+    let needed: u16 =
+        first.iter().filter(|one| one.keep >= 10).map(|one| spans_width(&one.short).min(area.width) + 2).sum();
+    let mut right = clock(state, theme);
+    while needed + 2 + spans_width(&right) > area.width && right.pop().is_some() {}
+    let column = area.width.saturating_sub(spans_width(&right) + 1);
+    status_line::write(LineWriter::new(buf, Rect { width: column.saturating_sub(2), ..area }, 0, state).skip(1), first);
+    LineWriter::new(buf, area, 0, state).skip(column).spans(&right);
+}
+
+/// Returns the header items for the cluster's name and the session's mode.
+fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
+    let (view, bar) = (&state.view, theme.style(Slot::Bar));
+    let mut all = vec![status_item(3, vec![span("raft-tui", bar)])];
+    if !["", "main"].contains(&view.branch.as_str()) {
+        all.push(status_item(8, vec![span(sanitize(&view.branch), theme.style(Slot::InProcess))]));
+    }
+    match view.session.hosting {
+        Hosting::InProcess => {}
+        Hosting::Processes if view.is_polled() => {
+            all.push(status_item(8, vec![span(sanitize(&view.engine.name), theme.style(Slot::Processes))]));
+        }
+        Hosting::Processes => all.push(status_item(5, vec![span("PROCESSES", theme.style(Slot::Processes))])),
+        Hosting::Attached => {
+            let name = sanitize(&view.name);
+            let short = vec![span(truncate(&name, 12, Glyphs::of(state.ascii)).into_owned(), bar)];
+            all.push(StatusItem { keep: EXPANDABLE, long: vec![span(name, bar)], short });
+            let band = |word| vec![span(word, theme.style(Slot::Violation))];
+            all.push(if state.attachment.is_production {
+                StatusItem { keep: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
+            } else {
+                status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
+            });
+        }
+    }
+    all.extend(mode(state, theme));
+    all
+}
+
+/// Returns the header item that names the nodes that claim leadership.
+fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
+    let mut leaders = view.self_declared_leaders();
+    // Ignore leaders with stale reports, because they may have stepped down since.
+    if leaders.iter().any(|leader| state.stale_us(leader).is_none()) {
+        leaders.retain(|leader| state.stale_us(leader).is_none());
+    }
+    let (short, more, slot) = match leaders[..] {
+        [] if let Some((leader, term)) = view.unreachable_leader() => {
+            (format!("{leader} leads"), format!(" term {}, per its followers", or_dash(term)), Slot::Warn)
+        }
+        [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
+        [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => {
+            ("leader unknown".into(), String::new(), Slot::Warn)
+        }
+        [] if insight::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
+        [] => ("no leader".into(), String::new(), Slot::Bad),
+        [leader] if !insight::is_known(view) => {
+            (format!("{} led", leader.id), format!(" term {}", or_dash(leader.term)), Slot::Muted)
+        }
+        [leader] => {
+            let star = Glyphs::of(state.ascii).leader;
+            (format!("{star} {} leads term {}", leader.id, or_dash(leader.term)), String::new(), Slot::Leader)
+        }
+        [..] => {
+            let each: Vec<_> = leaders.iter().map(|it| format!("{} in term {}", it.id, or_dash(it.term))).collect();
+            (format!("{} LEADERS", leaders.len()), format!(": {}", each.join(", ")), Slot::Bad)
+        }
+    };
+    let style = theme.style(slot);
+    StatusItem { keep: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
+}
+
+/// Returns how many nodes are up. A node that an injected fault cuts off still runs, so it counts.
+fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
+    let is_own = view.session.hosting != Hosting::Attached;
+    let reporting = view.nodes.iter().filter(|node| node.is_running() && !node.is_stale());
+    let is_cut_off = |node: &&NodeView| {
+        !view.links.is_empty()
+            && !view.members.is_majority(|voter| voter == node.id || view.are_connected(node.id, voter))
+    };
+    let cut_off: Vec<_> = reporting.clone().filter(is_cut_off).collect();
+    let runs = |node: &&NodeView| is_own || view.leader().is_some_and(|leader| !view.are_connected(node.id, leader.id));
+    let silent = reporting.filter(runs).filter(|node| insight::presence(view, node) != insight::Presence::Up).count();
+    let up = insight::up(view).map(|up| up + silent).or_else(|| (is_own && view.running() == 0).then_some(0));
+    let short = format!("{} of {} up", up.map_or_else(|| "?".to_owned(), |up| up.to_string()), view.nodes.len());
+    let long = if cut_off.is_empty() { short.clone() } else { format!("{short}, {} cut off", cut_off.len()) };
+    let style = theme.style(if up == Some(view.nodes.len()) && cut_off.is_empty() { Slot::Ok } else { Slot::Warn });
+    StatusItem { keep: EXPANDABLE, long: vec![span(long, style)], short: vec![span(short, style)] }
+}
+
+fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
+    let members = Some(&view.members).filter(|members| members.is_joint())?;
+    let style = theme.style(Slot::Warn);
+    let half = |voters: &[NodeId]| format!("{} of {}", voters.len() / 2 + 1, voters.len());
+    let long = format!("joint config: needs {} and {}", half(members.outgoing()), half(members.voters()));
+    Some(StatusItem { keep: EXPANDABLE, long: vec![span(long, style)], short: vec![span("joint config", style)] })
+}
+
+/// Describes the session's mode. Returns an empty string if the console started the cluster.
+pub(crate) fn mode_label(state: &State) -> String {
+    match &state.view.session.mode {
+        SessionMode::Own => String::new(),
+        SessionMode::Observe => String::from("OBSERVE read-only"),
+        SessionMode::Armed { left_us, .. } => {
+            let left = minutes(state.left_us(*left_us));
+            format!("{} {left} left", state.view.session.mode.name().to_uppercase())
+        }
+    }
+}
+
+/// Returns the highlighted header item for the session's mode.
+fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
+    let slot = match &state.view.session.mode {
+        SessionMode::Own => return None,
+        SessionMode::Observe => Slot::Observe,
+        SessionMode::Armed { access: Access::Chaos, .. } => Slot::Drill,
+        SessionMode::Armed { access: Access::Viewer | Access::Operator, .. } => Slot::Operate,
+    };
+    let style = theme.style(slot);
+    let long = mode_label(state);
+    let cut = long.strip_suffix(" read-only").or_else(|| long.strip_suffix(" left"));
+    let short = cut.filter(|_| state.width < LONG_MODE_WIDTH).unwrap_or(&long);
+    let (short, long) = (vec![span(format!(" {short} "), style)], vec![span(format!(" {long} "), style)]);
+    Some(StatusItem { keep: 9, long, short })
+}
+
+/// Returns the age of the oldest report among the nodes that answer.
+fn report_age(state: &State, theme: &Theme) -> Span {
+    let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age_us(node)).max();
+    let slot = if oldest >= Some(STALE_US) { Slot::Warn } else { Slot::Muted };
+    span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot))
+}
+
+/// Formats the playback position in cluster time.
+fn position(state: &State, position: &Position) -> String {
+    let word = if position.is_live { "PAST" } else { "RECORDING" };
+    let speed = match (position.is_playing, SPEEDS[position.speed]) {
+        (false, _) => String::new(),
+        (true, (recorded, 1)) => format!(", {recorded}x"),
+        (true, (recorded, real)) => format!(", {recorded}/{real}x"),
+    };
+    format!(" {word} {} of {}{speed} ", minutes(state.view.now_us), minutes(position.last_us))
+}
+
+/// Returns the right end of the header: the pace, and the cluster's time.
+fn clock(state: &State, theme: &Theme) -> Vec<Span> {
+    let (view, is_roomy) = (&state.view, state.width >= LONG_CLOCK_WIDTH);
+    let is_attached = view.session.hosting == Hosting::Attached;
+    let pace = match &state.replay {
+        Some(here) => return vec![span(position(state, here), theme.style(Slot::Stopped))],
+        None if state.gone => {
+            span(if is_attached { " CONNECTION ENDED " } else { " CLUSTER ENDED " }, theme.style(Slot::Violation))
+        }
+        None if is_attached => return vec![report_age(state, theme)],
+        None if view.stopped => span(" PAUSED ", theme.style(Slot::Stopped)),
+        None if view.pace == Pace::REAL => span("real time", theme.style(Slot::Muted)),
+        None => {
+            let word = if view.pace.is_slow() && is_roomy { "slow motion" } else { "speed" };
+            span(format!("{word} {}", view.pace), theme.style(Slot::Muted))
+        }
+    };
+    let name = if is_roomy { "clock " } else { "" };
+    vec![pace, span(format!("  {name}{}", minutes(view.now_us)), theme.style(Slot::Muted))]
+}
+
+/// Draws the longest one-line status that fits, for terminals that are too small for panes.
+pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let view = &state.view;
+    let leaders = view.self_declared_leaders();
+    let leads = match leaders[..] {
+        [] => String::from("no leader"),
+        [leader] => format!("{} leads", leader.id),
+        [..] => format!("{} leaders", leaders.len()),
+    };
+    let is_violated = view.safety.violations().next().is_some();
+    let (writes, slot) =
+        if is_violated { ("SAFETY VIOLATED", Slot::Bad) } else { health::verdict_label(&insight::as_running(view)) };
+    if let InputMode::Dialog(dialog) = &state.mode {
+        LineWriter::new(buf, area, 0, state).put(&dialog::one_line(dialog), theme.style(Slot::Key));
+        return;
+    }
+    let stopped = if view.stopped { "PAUSED " } else { "" };
+    let held = match (view.session.hosting, &view.session.mode) {
+        (Hosting::InProcess, _) => String::new(),
+        (held, SessionMode::Own) => format!("{} ", held.name().to_uppercase()),
+        (held, mode) => format!("{} {} ", held.name().to_uppercase(), mode.name().to_uppercase()),
+    };
+    let up =
+        format!("{}/{} up", insight::up(view).map_or_else(|| String::from("?"), |up| up.to_string()), view.nodes.len());
+    let forms = [
+        format!("raft-tui {held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
+        format!("{held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
+        format!("{held}{stopped}{leads}, {up}, {writes}"),
+        format!("{leads}, {writes}, enlarge to 60x16"),
+        format!("{leads}, {up}, {writes}"),
+        format!("{leads}, {writes}"),
+        leads,
+    ];
+    let second = "enlarge to 60x16";
+    let fits = forms.iter().find(|form| width(form) <= area.width);
+    let shown = fits.or_else(|| forms.last()).map_or("", String::as_str);
+    LineWriter::new(buf, area, 0, state).put(shown, theme.style(slot));
+    if area.height > 1 && !shown.contains(second) && width(second) <= area.width {
+        LineWriter::new(buf, area, 1, state).put(second, theme.style(Slot::Muted));
+    }
+}

@@ -1,0 +1,169 @@
+//! Summarizes write availability and problems for the header and the notice line.
+//!
+//! Callers pass `view` as if the cluster's clock were running, so pausing does not change the
+//! summary.
+
+use super::safety;
+use crate::insight::{self, Hold, Verdict};
+use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
+use crate::tui::action::BrowseAction;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::status_line::{EXPANDABLE, StatusItem, status_item};
+use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::util::units::{age, counted, duration, rate, seconds};
+
+/// The number of bars in the chart of the last minute.
+const BARS: usize = 20;
+
+/// Returns whether the console's own nodes are still opening their stores.
+pub(crate) fn is_starting(view: &ClusterView) -> bool {
+    let starts = view.nodes.iter().filter(|node| matches!(node.run_state, RunState::Starting | RunState::Connecting));
+    view.session.hosting != Hosting::Attached
+        && view.leader().is_none()
+        && 2 * starts.count() >= view.nodes.len().max(1)
+}
+
+fn is_transient(view: &ClusterView) -> bool {
+    is_starting(view) || insight::is_electing(view)
+}
+
+/// Returns the verdict on writes in two words, and its style.
+pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
+    match insight::verdict(view) {
+        Verdict::Ok { .. } | Verdict::Idle => ("writes work", Slot::Ok),
+        _ if is_transient(view) => ("writes wait", Slot::Text),
+        Verdict::Slow { .. } => ("writes slow", Slot::Warn),
+        Verdict::Stalled { .. } => ("WRITES STALLED", Slot::Violation),
+        Verdict::Unknown { .. } => ("writes unknown", Slot::Warn),
+    }
+}
+
+/// Returns whether writes work, how many nodes may fail, and whether a safety rule is broken.
+pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
+    let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
+    let since = insight::waiting_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
+    let pad = if slot == Slot::Violation { " " } else { "" };
+    let short = vec![span(format!("{pad}{words}{}{pad}", since.unwrap_or_default()), theme.style(slot))];
+    let mut long = short.clone();
+    // In slow motion, a rate per second of cluster time contradicts what the viewer sees.
+    if let (Verdict::Ok { per_second, latency }, false) = (verdict, view.pace.is_slow()) {
+        long.push(span(throughput(per_second, latency), theme.style(Slot::Text)));
+    }
+    let mut all = vec![StatusItem { keep: 10, long, short }];
+    let is_attached = view.session.hosting == Hosting::Attached;
+    let (word, slot) = safety::header_label(&view.safety);
+    let keep = match slot {
+        Slot::Violation => Some(11),
+        Slot::Unknown => is_attached.then_some(8),
+        _ => is_attached.then_some(6),
+    };
+    all.extend(keep.map(|keep| status_item(keep, vec![span(word, theme.style(slot))])));
+    all.extend(verdict.is_good().then(|| fault_tolerance(view, theme)));
+    let chart = is_attached.then(|| throughput_chart(state, theme)).flatten();
+    all.extend(chart.map(|long| StatusItem { keep: 0, long, short: Vec::new() }));
+    all
+}
+
+fn throughput(per_second: Option<f32>, latency: Latency) -> String {
+    let per_second = per_second.filter(|it| *it > 0.0).map(|it| format!(" {}/s", rate(it)));
+    let times =
+        latency.p50_us.zip(latency.p99_us).map(|(p50, p99)| format!(" p50 {} p99 {}", duration(p50), duration(p99)));
+    per_second.into_iter().chain(times).collect()
+}
+
+fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
+    let (long, short, slot) = match insight::tolerates(view) {
+        None => return status_item(7, vec![span("voters unknown", theme.style(Slot::Unknown))]),
+        Some(0) => ("no more nodes".to_owned(), "none".to_owned(), Slot::Warn),
+        Some(spare) => (counted(spare, "more node", "more nodes"), spare.to_string(), Slot::Text),
+    };
+    let [long, short] = [long, short].map(|who| vec![span(format!("{who} may fail"), theme.style(slot))]);
+    StatusItem { keep: 7, long, short }
+}
+
+/// Returns status items for the cause of stalled writes or degraded nodes, then for halts, alarms,
+/// faults and load.
+pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
+    let mut all: Vec<_> = cause(state, view, theme).into_iter().collect();
+    let bad = |keep, short: String, more: String| {
+        let style = theme.style(Slot::Bad);
+        StatusItem { keep, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
+    };
+    let halted = view.nodes.iter().filter_map(|node| match &node.run_state {
+        RunState::Halted { why } => Some((node.id, why)),
+        _ => None,
+    });
+    let (nodes, reasons): (Vec<_>, Vec<_>) = halted.unzip();
+    all.extend(
+        reasons
+            .first()
+            .map(|why| bad(EXPANDABLE, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), sanitize(why))),
+    );
+    all.extend(view.alarms.first().map(|alarm| bad(8, format!("ALARMS {}", view.alarms.len()), describe_alarm(alarm))));
+    if let Some(first) = view.faults.first() {
+        let (count, style) = (counted(view.faults.len(), "fault", "faults"), theme.style(Slot::Warn));
+        let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
+        let left = first.left_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
+        let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
+        all.push(StatusItem { keep: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
+    }
+    if view.session.chaos && view.session.hosting == Hosting::Attached {
+        all.push(status_item(7, vec![span("CHAOS ENABLED", theme.style(Slot::Chaos))]));
+    }
+    if view.session.values_masked {
+        all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
+    }
+    if let Some(load) = view.load {
+        let left = load.left_us.map_or_else(String::new, |us| format!(" for {}", duration(us)));
+        all.push(status_item(6, vec![span(format!("load {}/s{left}", load.per_second), theme.style(Slot::Info))]));
+    }
+    all
+}
+
+fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
+    let why = insight::answer(view, Topic::Writes);
+    let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
+    let verdict = insight::verdict(view);
+    if verdict.is_good() {
+        // Do not list cut links when a fault is active, because the fault's own item is shorter.
+        let is_news = |(_, hold): &(_, Hold)| view.faults.is_empty() || !matches!(hold, Hold::Cut { .. });
+        let short = vec![span(sanitize(&why.reason.missing_words()), theme.style(Slot::Warn))];
+        let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
+        return why.reason.missing().iter().any(is_news).then_some(StatusItem { keep: EXPANDABLE, long, short });
+    }
+    let may = why.remedy.as_ref().is_some_and(|remedy| policy::of(remedy).is_met(&view.session));
+    let advice = why.remedy_line().filter(|_| may).map_or(key, |line| format!("; try :{line}"));
+    let style = theme.style(if matches!(verdict, Verdict::Stalled { .. }) { Slot::Bad } else { Slot::Warn });
+    let [long, short] =
+        [why.reason.to_string(), why.reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);
+    (!is_transient(view)).then_some(StatusItem { keep: EXPANDABLE, long, short })
+}
+
+/// Formats an alarm with the node that raised it.
+pub(crate) fn describe_alarm(alarm: &Alarm) -> String {
+    format!("{}: {}", alarm.node, sanitize(&alarm.text))
+}
+
+/// Formats a fault with its remaining time and its owner.
+pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
+    let left = fault.left_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
+    let by = fault.by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
+    format!("{}{left}{by}", sanitize(&fault.text))
+}
+
+/// Returns a chart of the last minute's write throughput, across all clients.
+fn throughput_chart(state: &State, theme: &Theme) -> Option<Vec<Span>> {
+    let lately = insight::lately(&state.view)?;
+    let glyphs = Glyphs::of(state.ascii);
+    let most = lately.rates.iter().copied().fold(0.0, f32::max);
+    let seconds = lately.rates.len().div_ceil(BARS).max(1);
+    let bar = |part: &[f32]| glyphs.level(f64::from(part.iter().copied().fold(0.0, f32::max) / most));
+    let out = vec![
+        span("last 60 s ", theme.style(Slot::Muted)),
+        span(lately.rates.chunks(seconds).map(bar).collect::<String>(), theme.style(Slot::Info)),
+        span(throughput(Some(lately.per_second), lately.latency), theme.style(Slot::Text)),
+    ];
+    Some(out)
+}

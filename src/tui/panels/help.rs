@@ -1,0 +1,277 @@
+//! The searchable help panel. Enter runs the selected entry.
+//!
+//! The entries come from the action table, the grammar and `docs/reference/glossary.md`, so nothing
+//! is described twice.
+
+use std::borrow::Cow;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::prompt::{self, PromptKind};
+use super::search::FilteredList;
+use crate::model::Can;
+use crate::tui::action::{Action, Binding, BrowseAction, Context, OverlayAction, Requirement, TABLE};
+use crate::tui::effect::Effect;
+use crate::tui::event::Key;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::keymap::Keymap;
+use crate::tui::layout::centered;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{perform, warn};
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, padded, span, width, wrap};
+use crate::tui::widgets::writer::{LineWriter, draw_input};
+
+/// Contexts, in the order of the help.
+const ORDER: [Context; 12] = [
+    Context::Browse,
+    Context::Everywhere,
+    Context::Stage,
+    Context::Replay,
+    Context::Drills,
+    Context::Timeline,
+    Context::Partition,
+    Context::Members,
+    Context::Prompt,
+    Context::Choice,
+    Context::Form,
+    Context::Overlay,
+];
+
+/// The actions listed first in the help.
+const MAIN_ACTIONS: [BrowseAction; 10] = {
+    use BrowseAction::{Clock, Command, Crash, Digit, Heal, Load, Partition, Restart, Submit, Why};
+    [Digit, Crash, Restart, Partition, Heal, Submit, Load, Clock, Why, Command]
+};
+
+const GLOSSARY: &str = include_str!("../../docs/reference/glossary.md");
+
+/// The width of the key column.
+const KEY_WIDTH: u16 = 12;
+/// The width of the help panel.
+const WIDTH: u16 = 100;
+
+/// An entry in the help.
+#[derive(Clone, Debug)]
+pub enum HelpEntry {
+    Key(&'static Binding),
+    /// An operation's syntax and description.
+    Operation(&'static str, Cow<'static, str>),
+    /// A symbol and its meaning.
+    Sign(&'static str, &'static str),
+    /// A glossary term and its definition.
+    Word(&'static str, &'static str),
+}
+
+impl HelpEntry {
+    /// Returns the heading under which the entry is listed.
+    #[must_use]
+    pub fn heading(&self) -> &'static str {
+        match self {
+            Self::Key(row) if main_key_rank(row).is_some() => "Main keys",
+            Self::Key(row) => row.context.title(),
+            Self::Operation(..) => "Operations, typed after :",
+            Self::Sign(..) => "Symbols",
+            Self::Word(..) => "Glossary",
+        }
+    }
+
+    /// Returns the text that a search matches against.
+    fn text(&self) -> String {
+        match self {
+            Self::Key(row) => format!("{} {} {}", row.name, row.help, row.context.title()),
+            Self::Operation(how, what) => format!("{how} {what}"),
+            Self::Sign(sign, what) => format!("{sign} {what}"),
+            Self::Word(word, what) => format!("{word} {what}"),
+        }
+    }
+
+    fn has_key(&self, keymap: &Keymap, word: &str) -> bool {
+        matches!(self, Self::Key(row) if keymap.keys(row).iter().any(|key| key == word))
+    }
+}
+
+fn main_key_rank(row: &Binding) -> Option<usize> {
+    MAIN_ACTIONS.iter().position(|main| row.action == Action::Browse(*main))
+}
+
+fn symbols(glyphs: &Glyphs) -> [(&'static str, &'static str); 25] {
+    [
+        (glyphs.leader, "node: leader"),
+        (glyphs.follower, "node: follower"),
+        (glyphs.learner, "node: learner, or starting"),
+        (glyphs.candidate, "node: candidate, asks for votes"),
+        (glyphs.pre_candidate, "node: pre-candidate, asks whether it could win"),
+        (glyphs.down, "node: down; link: blocked"),
+        (glyphs.halted, "node: halted, it stopped itself"),
+        (glyphs.paused, "node: paused"),
+        (glyphs.quarantined, "node: in quarantine, it may have lost entries"),
+        (glyphs.unheard, "node: no data; link: not measured"),
+        (glyphs.unknown, "unknown value"),
+        ("[Oslo]", "entry: committed and applied; under load, cells show the term instead of the value"),
+        ("(Oslo)", "entry: committed, not applied yet"),
+        (" Oslo", "entry: not committed yet"),
+        ("!Rome!", "entry: in conflict with the leader's log, and will be replaced"),
+        ("==", "entry: only in a snapshot"),
+        (glyphs.missing, "entry: missing"),
+        (glyphs.before, "log: a problem off-screen left; e jumps to it"),
+        (glyphs.after, "log: a problem off-screen right; e jumps to it"),
+        (glyphs.good, "link: open"),
+        ("%", "link: loses some messages"),
+        ("~", "link: open, with a fault"),
+        (glyphs.to, "link: blocked in this direction only"),
+        (glyphs.beat, "a heartbeat"),
+        ("*", "entry: written by Raft itself, for an election, a new client or a change of members"),
+    ]
+}
+
+/// Returns the terms and definitions of the glossary's first table, which covers the dashboard.
+fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let rows =
+        GLOSSARY.lines().skip_while(|line| !line.starts_with('|')).take_while(|line| line.starts_with('|')).skip(2);
+    rows.filter_map(|row| {
+        let mut cells = row.trim_matches('|').split('|').map(str::trim);
+        Some((cells.next()?, cells.next()?))
+    })
+}
+
+/// Returns the entries that match every word of `filter`, by description or by key.
+#[must_use]
+pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
+    let concerns = |row: &&Binding| {
+        let needs_mode = matches!(row.need, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
+        (!needs_mode || row.need.is_hinted(state.capabilities))
+            && (row.context != Context::Stage || state.stage.is_some())
+    };
+    let keys = ORDER.into_iter().flat_map(|context| TABLE.iter().filter(move |row| row.context == context));
+    let needs_arming = Requirement::Arm.is_hinted(state.capabilities);
+    let operations = state.grammar.help().filter(|(how, what)| {
+        (needs_arming || !how.contains("arm"))
+            && (state.capabilities.simulation.is_yes() || !what.starts_with("simulated"))
+    });
+    let signs = symbols(Glyphs::of(state.ascii));
+    let all = keys
+        .filter(concerns)
+        .map(HelpEntry::Key)
+        .chain(operations.map(|(how, what)| HelpEntry::Operation(how, what)))
+        .chain(signs.into_iter().map(|(sign, what)| HelpEntry::Sign(sign, what)))
+        .chain(glossary().map(|(word, what)| HelpEntry::Word(word, what)));
+    let wanted: Vec<String> = filter.split_whitespace().map(str::to_lowercase).collect();
+    let fits = |found: &HelpEntry| {
+        let text = found.text().to_lowercase();
+        wanted.iter().all(|word| text.contains(word.as_str()) || found.has_key(&state.keymap, word))
+    };
+    let mut found: Vec<HelpEntry> = all.filter(fits).collect();
+    found.sort_by_key(|found| match found {
+        HelpEntry::Key(row) if let Some(place) = main_key_rank(row) => place,
+        // Glossary terms that match by name rank directly after the main keys.
+        HelpEntry::Word(word, _) if word.contains(filter.trim()) => MAIN_ACTIONS.len(),
+        _ => MAIN_ACTIONS.len() + 1,
+    });
+    // If the filter is exactly a key, rank that key's action above all text matches.
+    found.sort_by_key(|found| !(wanted.len() == 1 && found.has_key(&state.keymap, filter.trim())));
+    found
+}
+
+pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size: usize) -> Vec<Effect> {
+    let InputMode::Help(list) = &state.mode else { return Vec::new() };
+    let entries = find(state, list.filter.value());
+    let InputMode::Help(list) = &mut state.mode else { return Vec::new() };
+    match (action, entries.get(list.selected)) {
+        (OverlayAction::Run, Some(HelpEntry::Key(row))) => {
+            state.mode = InputMode::Browse;
+            return run_binding(state, row);
+        }
+        (OverlayAction::Run, Some(HelpEntry::Operation(syntax, _))) => {
+            let word = syntax.split(' ').next().unwrap_or_default();
+            prompt::open_with(state, PromptKind::Command, format!("{word} "));
+        }
+        // Symbols and glossary terms have no action to run.
+        (OverlayAction::Run, Some(HelpEntry::Sign(..) | HelpEntry::Word(..))) => {}
+        (OverlayAction::Run, None) | (OverlayAction::Close, _) => state.mode = InputMode::Browse,
+        _ => list.selected = action.scroll(list.selected, page_size, entries.len().saturating_sub(1)),
+    }
+    Vec::new()
+}
+
+fn run_binding(state: &mut State, row: &'static Binding) -> Vec<Effect> {
+    let name = row.keys.first().and_then(|keys| keys.split(' ').next_back());
+    match (row.context, name.and_then(|name| name.parse::<Key>().ok())) {
+        (Context::Browse | Context::Everywhere, Some(key)) => perform(state, row.action, key),
+        (Context::Partition, _) => warn(state, "that key works in the partition editor: press p first"),
+        (Context::Timeline, _) => warn(state, "that key works in the timeline: press g t first"),
+        (Context::Drills, _) => warn(state, "that key works in the drill list: press D first"),
+        (Context::Stage, _) => warn(state, "that key works while scenes are shown: raft-tui --present"),
+        (Context::Replay, _) => warn(state, "that key works in history: press , first"),
+        (Context::Members, _) => warn(state, "that key works in the members editor: press M first"),
+        (Context::Prompt, _) => warn(state, "that key works while you type a line: press s or : first"),
+        (Context::Choice | Context::Form, _) => warn(state, "that key works only in a dialog"),
+        (Context::Overlay, _) | (_, None) => warn(state, "that key works while the help is open"),
+    }
+}
+
+pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let found = find(state, help.filter.value());
+    let (mut lines, mut selected, mut heading) = (Vec::new(), 0..0, "");
+    for (place, entry) in found.iter().enumerate() {
+        if entry.heading() != std::mem::replace(&mut heading, entry.heading()) {
+            lines.push(vec![span(heading, theme.style(Slot::Heading))]);
+        }
+        let first = lines.len();
+        lines.extend(entry_lines(state, theme, entry, WIDTH.min(area.width).saturating_sub(4)));
+        if place == help.selected {
+            selected = first..lines.len();
+        }
+    }
+    let place = centered(area, WIDTH, u16::try_from(lines.len()).unwrap_or(u16::MAX).max(2).saturating_add(3));
+    clear(theme, place, buf);
+    let muted = theme.style(Slot::Muted);
+    let note = [span("type to search  Enter runs  Esc closes", muted)];
+    let title = if state.view.session.values_masked { "Help (values are masked)" } else { "Help" };
+    let inner = draw_frame(state, theme, place, buf, &PaneFrame { title, note: &note, focused: true, boxed: true });
+    let mut pen = LineWriter::new(buf, inner, 0, state);
+    pen.skip(1).put("search ", theme.style(Slot::Key));
+    draw_input(&mut pen, &help.filter, theme);
+    if found.is_empty() {
+        LineWriter::new(buf, inner, 2, state).skip(1).put("no matches; press Backspace to edit the search", muted);
+    }
+    let first = selected.end.saturating_sub(usize::from(inner.height.saturating_sub(1))).min(selected.start);
+    for (y, (at, line)) in (1..inner.height).zip(lines.iter().enumerate().skip(first)) {
+        if selected.contains(&at) {
+            buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }, theme.style(Slot::Selection));
+        }
+        LineWriter::new(buf, inner, y, state).spans(line);
+        if at == selected.start {
+            LineWriter::new(buf, inner, y, state).put(Glyphs::of(state.ascii).mark, theme.style(Slot::Key));
+        }
+    }
+}
+
+/// Formats a help entry, wrapping its description as needed.
+fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, columns: u16) -> Vec<Vec<Span>> {
+    let (name, text, slots) = match entry {
+        HelpEntry::Key(row) => {
+            let keys = if state.ascii { state.keymap.keys(row).join(" ").into() } else { state.keymap.shown(row) };
+            match row.need.met(state.capabilities, &state.view.session.mode) {
+                Can::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
+                Can::No(why) => (keys, format!("{} ({why})", row.help).into(), [Slot::Placeholder; 2]),
+            }
+        }
+        HelpEntry::Operation(how, what) => ((*how).into(), what.clone(), [Slot::Key, Slot::Text]),
+        HelpEntry::Sign(name, what) | HelpEntry::Word(name, what) => {
+            ((*name).into(), (*what).into(), [Slot::Title, Slot::Text])
+        }
+    };
+    let indent = KEY_WIDTH.max(width(&name) + 2);
+    let row = |(at, part): (usize, String)| {
+        let name = format!("  {}", padded(if at == 0 { &name } else { "" }, indent));
+        vec![span(name, theme.style(slots[0])), span(part, theme.style(slots[1]))]
+    };
+    wrap(&Glyphs::of(state.ascii).spell(&text), columns.saturating_sub(indent))
+        .into_iter()
+        .enumerate()
+        .map(row)
+        .collect()
+}

@@ -1,0 +1,147 @@
+//! The last line of the screen, which shows key hints unless a prompt or search is open.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::dialog::Dialog;
+use super::presentation::active_show;
+use super::prompt::{self, PromptKind};
+use super::search;
+use crate::model::{Hosting, SessionMode};
+use crate::tui::action::{
+    Action, Binding, BrowseAction, Context, DialogAction, OverlayAction, ReplayAction, StageAction, TABLE,
+    TimelineAction,
+};
+use crate::tui::command;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::key_context;
+use crate::tui::widgets::frame::clear;
+use crate::tui::widgets::text::{span, spans_width, tone_style};
+use crate::tui::widgets::writer::LineWriter;
+
+/// The minimum terminal width for the long forms of hints.
+const LONG_HINTS_WIDTH: u16 = 100;
+
+/// The hints of the main screen that come before all others, in this order.
+const PRIORITY_ACTIONS: [BrowseAction; 12] = {
+    use BrowseAction::{Arm, Clock, Command, Crash, Heal, Load, Menu, Partition, Picture, Restart, Submit, Why};
+    [Arm, Crash, Restart, Partition, Heal, Submit, Clock, Why, Picture, Command, Menu, Load]
+};
+
+pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let above = Rect { y: area.y.saturating_sub(1), ..area };
+    match &state.mode {
+        InputMode::Prompt(prompt) => {
+            prompt::draw_prompt_line(state, prompt, theme, area, buf);
+            if let Some(completions) = &prompt.completions {
+                prompt::draw_completions(state, completions, theme, Rect { y: above.y.saturating_sub(1), ..area }, buf);
+                clear(theme, above, buf);
+            }
+            let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
+            let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone_style(theme, toast.tone)));
+            let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
+            let usage = typed.and_then(|prompt| command::usage(state.grammar, prompt.input.value()));
+            let forecast = typed.and_then(|prompt| {
+                command::forecast(state.grammar, state.capabilities, &state.view, prompt.input.value())
+            });
+            if let Some((text, style)) = message.or(toast) {
+                clear(theme, above, buf);
+                LineWriter::new(buf, above, 0, state).skip(1).put(text, style);
+            } else if let Some(forecast) = forecast {
+                clear(theme, above, buf);
+                let slot = if forecast.is_ok() { Slot::Text } else { Slot::Bad };
+                let text = forecast.unwrap_or_else(|why| why);
+                LineWriter::new(buf, above, 0, state).skip(1).put(&text, theme.style(slot));
+            } else if let Some((how, what)) = usage {
+                clear(theme, above, buf);
+                let mut pen = LineWriter::new(buf, above, 0, state);
+                pen.skip(1).put(how, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
+            }
+        }
+        InputMode::Browse
+        | InputMode::Partition(_)
+        | InputMode::Members(_)
+        | InputMode::Timeline(_)
+        | InputMode::Drills(_)
+        | InputMode::Help(_)
+        | InputMode::Groups(_)
+        | InputMode::Detail { .. }
+        | InputMode::Dialog(_) => match &state.search {
+            Some(search) => search::draw(state, search, theme, area, buf),
+            None => draw_keys(state, theme, area, buf),
+        },
+    }
+}
+
+pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let on_stage = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
+    let in_past = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
+    let context = match () {
+        () if state.menu.is_some() => Context::Overlay,
+        () if on_stage => Context::Stage,
+        () if in_past => Context::Replay,
+        () => key_context(&state.mode),
+    };
+    let in_detail = matches!(state.mode, InputMode::Detail { .. });
+    let in_preview = matches!(state.mode, InputMode::Dialog(Dialog::Preview(_)));
+    let runs = |row: &Binding| row.action == Action::Overlay(OverlayAction::Run);
+    let chooses = |row: &Binding| matches!(row.action, Action::Dialog(DialogAction::Less | DialogAction::More));
+    let fits = |row: &&Binding| {
+        let is_hinted = row.hint.is_some() && row.need.is_hinted(state.capabilities);
+        row.context == context && is_hinted && !(in_detail && runs(row)) && !(in_preview && chooses(row))
+    };
+    let mut rows: Vec<&Binding> = TABLE.iter().filter(fits).collect();
+    rows.sort_by_key(|row| {
+        PRIORITY_ACTIONS.iter().position(|first| row.action == Action::Browse(*first)).unwrap_or(PRIORITY_ACTIONS.len())
+    });
+    let hint = |row: &Binding| {
+        let met = row.need.met(state.capabilities, &state.view.session.mode).is_yes();
+        let (key, word) = if met { (Slot::Key, Slot::Hint) } else { (Slot::Placeholder, Slot::Placeholder) };
+        let mut text = row.hint.unwrap_or("");
+        if matches!(row.action, Action::Browse(BrowseAction::Clock) | Action::Stage(StageAction::Hold))
+            && state.view.stopped
+        {
+            text = "resume";
+        }
+        if matches!(row.action, Action::Replay(ReplayAction::Last) | Action::Timeline(TimelineAction::Now))
+            && state.replay.as_ref().is_some_and(|position| !position.is_live)
+        {
+            text = "end";
+        }
+        if row.action == Action::Browse(BrowseAction::Arm)
+            && matches!(state.view.session.mode, SessionMode::Armed { .. })
+        {
+            text = "disarm";
+        }
+        if row.action == Action::Browse(BrowseAction::Quit)
+            && state.view.session.hosting == Hosting::Attached
+            && area.width >= LONG_HINTS_WIDTH
+        {
+            text = "quit (the cluster keeps running)";
+        }
+        let mut keys = state.keymap.shown(row);
+        if row.action == Action::Browse(BrowseAction::Picture) {
+            // Show only the prefix key, which opens the menu of views.
+            keys = keys.split(' ').next().unwrap_or_default().to_owned().into();
+        }
+        [span(keys, theme.style(key)), span(format!(" {text}"), theme.style(word))]
+    };
+    // The help and exit hints are always at the right. The other hints share the remaining width.
+    let Some((out, others)) = rows.split_last() else { return };
+    let (help, others): (Vec<&Binding>, Vec<&Binding>) =
+        others.iter().partition(|row| row.action == Action::Browse(BrowseAction::Help));
+    let out: Vec<_> = help.into_iter().chain([*out]).map(|row| hint(row).to_vec()).collect();
+    let out = out.join(&span("  ", theme.style(Slot::Hint)));
+    let mut pen = LineWriter::new(buf, area, 0, state);
+    pen.skip(1);
+    let end = area.right().saturating_sub(spans_width(&out) + 1);
+    for row in others {
+        let spans = hint(row);
+        if pen.column() + spans_width(&spans) + 1 > end {
+            break;
+        }
+        pen.spans(&spans).skip(2);
+    }
+    pen.to(end).spans(&out);
+}

@@ -1,0 +1,463 @@
+//! The details of a node, for the side panels and for the node's detail page.
+//!
+//! The page shows everything that the node reports. Values that an older node does not report are
+//! omitted.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::page::{self, LABEL_WIDTH, Line, label, labeled};
+use super::{links, side};
+use crate::insight::{self, stepped_down};
+use crate::model::{Latency, Metrics, NodeView, OwnReport, RunState, Surroundings, Traffic};
+use crate::raft::event::ProgressMode;
+use crate::raft::status::Status;
+use crate::raft::{Configuration, Index, NodeId, Role, TICK_US, format_node_ids};
+use crate::tui::layout;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, truncate, wrap};
+use crate::util::units::{age, counted, duration, or_dash, percent, rate, size};
+
+/// The maximum width of the report age and the round-trip time together.
+const TIMINGS_WIDTH: usize = 24;
+
+/// Draws the detail panel of the selected node.
+pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let Some(node) = state.selected_node().filter(|_| !area.is_empty()) else { return };
+    let context = DrawContext::new(state, theme);
+    let title = format!("Node {}", node.id);
+    let frame = PaneFrame { title: &title, note: &[], focused: false, boxed: true };
+    let inner = draw_frame(state, theme, area, buf, &frame);
+    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let mut lines = node_lines(&context, node, room.width);
+    let hidden = lines.len().saturating_sub(usize::from(room.height));
+    if hidden > 0 {
+        let keep = usize::from(room.height).saturating_sub(1);
+        let more = lines.len() - keep;
+        lines.truncate(keep);
+        lines.push(vec![span(format!("{more} more lines: Enter"), theme.style(Slot::Muted))]);
+    }
+    page::write(state, &lines, 0, room, buf);
+}
+
+/// Draws the leader's latencies and its followers' progress.
+pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let context = DrawContext::new(state, theme);
+    let title = context.leader.map_or_else(|| String::from("Leader"), |leader| format!("Leader {}", leader.id));
+    let inner =
+        draw_frame(state, theme, area, buf, &PaneFrame { title: &title, note: &[], focused: false, boxed: true });
+    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let muted = theme.style(Slot::Muted);
+    let mut lines = Vec::new();
+    match context.leader {
+        None => lines.push(vec![span("no leader: entries are neither sent nor committed", muted)]),
+        Some(leader) if leader.own.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
+        Some(leader) => {
+            lines.push(vec![span("latency from proposal, in cluster time", muted)]);
+            let metrics = leader.own.as_ref().map(|own| own.metrics.clone()).unwrap_or_default();
+            let stages = [
+                ("to its own disk", metrics.durable_latency),
+                ("committed", metrics.commit_latency),
+                ("applied", metrics.apply_latency),
+            ];
+            for (word, latency) in stages {
+                let time = |us: Option<u64>| us.map_or_else(|| String::from(context.glyphs.unknown), duration);
+                let value = format!("p50 {:>7}  p99 {:>7}", time(latency.p50_us), time(latency.p99_us));
+                lines.push(vec![span(format!("{word:<17}"), muted), span(value, theme.style(Slot::Text))]);
+            }
+            lines.extend(peer_lines(&context, leader));
+        }
+    }
+    page::write(state, &lines, 0, room, buf);
+}
+
+/// Returns the lines about a node's role, run state, connection and alarms.
+fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+    let theme = context.theme;
+    let (role, style) = context.role(node, false);
+    let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
+    let stale = context.state.stale_us(node);
+    let why = match &node.run_state {
+        RunState::Halted { why } => Some((sanitize(why), Slot::Bad)),
+        RunState::Unreachable { why, .. } => {
+            Some((format!("{}. It may or may not be running", sanitize(why)), Slot::Warn))
+        }
+        RunState::Sealed => Some(("it does not vote or replicate until it is unsealed".to_owned(), Slot::Warn)),
+        RunState::Paused => {
+            let why = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
+            Some((String::from(why), Slot::Warn))
+        }
+        RunState::Running if let Some(age_us) = stale => {
+            let role = node.role.map_or("running", Role::name);
+            Some((format!("last report {} ago, as {role}: its current state is unknown", age(age_us)), Slot::Warn))
+        }
+        RunState::Connecting | RunState::Starting | RunState::Running | RunState::Crashed { .. } => None,
+    };
+    if let Some((why, slot)) = why {
+        lines.extend(labeled("because", &why, slot, theme, columns));
+    }
+    if let Some(reach) = &node.reach {
+        let unknown = context.glyphs.unknown;
+        let or_unknown = |text: &str| if text.is_empty() { String::from(unknown) } else { sanitize(text) };
+        let old =
+            context.state.age_us(node).map_or_else(|| String::from("no report yet"), |us| format!("age {}", age(us)));
+        let round_trip = reach.round_trip_us.map_or_else(|| String::from(unknown), duration);
+        let (address, heard) = (or_unknown(&reach.address), format!("{old}  rtt {round_trip}"));
+        // In a narrow panel the timings get their own line, so that changing numbers do not shift
+        // the layout.
+        if usize::from(columns) >= LABEL_WIDTH + address.chars().count() + 2 + TIMINGS_WIDTH {
+            lines.extend(labeled("at", &format!("{address}  {heard}"), Slot::Text, theme, columns));
+        } else {
+            lines.extend(labeled("at", &address, Slot::Text, theme, columns));
+            lines.extend(labeled("heard", &heard, Slot::Text, theme, columns));
+        }
+        lines.extend(labeled(
+            "program",
+            &format!("{} {}", sanitize(&context.view.engine.name), or_unknown(&reach.version)),
+            Slot::Text,
+            theme,
+            columns,
+        ));
+    }
+    for alarm in context.view.alarms.iter().filter(|alarm| alarm.node == node.id) {
+        lines.extend(labeled("alarm", &sanitize(&alarm.text), Slot::Bad, theme, columns));
+    }
+    lines
+}
+
+/// Returns the lines about active faults, stopped nodes and alarms.
+pub(crate) fn cluster_lines(context: &DrawContext<'_>) -> Vec<Line> {
+    let lines = side::problem_lines(context.state, context.theme, true);
+    if lines.is_empty() { lines } else { [vec![Vec::new()], lines].concat() }
+}
+
+pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+    let mut lines = run_state_lines(context, node, columns);
+    if let Some(own) = &node.own {
+        lines.extend(status_lines(context, node, own, columns));
+    } else if node.role.is_some() {
+        lines.extend(polled_lines(context, node, columns));
+    }
+    lines
+}
+
+/// Returns the lines about a polled member's status and its unavailable data sources.
+fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+    let time = |us: Option<u64>| or_dash(us.map(duration));
+    let (vitals, last) = (&node.vitals, node.last.map(|last| last.index));
+    let mut facts: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
+    facts.extend([
+        (
+            "term",
+            format!("{}, voted for {}, follows {}", or_dash(node.term), or_dash(node.voted_for), or_dash(node.leader)),
+        ),
+        ("log", format!("last {}  commit {}  apply {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
+        ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
+    ]);
+    facts.extend(vitals.database.map(|database| ("database", insight::database_words(&database))));
+    let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
+    let mut lines: Vec<_> =
+        facts.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();
+    for source in node.missing_sources().filter(|_| node.is_running()) {
+        let text = format!("{}: {}", source.name, source.missing.as_deref().unwrap_or_default());
+        lines.extend(labeled("missing", &sanitize(&text), Slot::Warn, context.theme, columns));
+    }
+    lines
+}
+
+fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, columns: u16) -> Vec<Line> {
+    let theme = context.theme;
+    let is_fresh = context.is_fresh(node);
+    let unknown = context.glyphs.unknown;
+    let mut facts = log_fields(&own.status, unknown);
+    if is_fresh {
+        facts.extend(activity_fields(context, own));
+    }
+    let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
+    let latency = |latency: Latency| format!("p50 {} p99 {}", time(latency.p50_us), time(latency.p99_us));
+    facts.push(("disk", format!("sync {}, epoch {}", latency(own.metrics.sync), own.status.epoch)));
+    if node.is_leader() {
+        facts.push(("commit", latency(own.metrics.commit_latency)));
+    }
+    let slot = if is_fresh { Slot::Text } else { Slot::Muted };
+    let mut lines: Vec<Line> =
+        facts.iter().flat_map(|(word, value)| labeled(word, value, slot, theme, columns)).collect();
+    if own.status.quarantined {
+        let why = "may have lost entries: it does not vote or count until the leader has repaired its log";
+        lines.extend(wrap(why, columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Quarantined))]));
+    }
+    lines.extend(link_lines(context, node, columns));
+    for note in &own.notes {
+        lines.extend(wrap(&sanitize(note), columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Warn))]));
+    }
+    lines
+}
+
+/// Returns labeled values for a node's term, vote, log and state machine.
+fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
+    let name = |id: Option<NodeId>| id.map_or_else(|| String::from(unknown), |id| id.to_string());
+    let (term, vote) = (status.hard_state.current_term, status.hard_state.voted_for);
+    let snapshot =
+        if status.snapshot == Index::ZERO { String::new() } else { format!(", snapshot {}", status.snapshot) };
+    let log = if status.last.index < status.first_index {
+        format!("empty{snapshot}")
+    } else {
+        format!("{} to {}, last term {}{snapshot}", status.first_index, status.last.index, status.last.term)
+    };
+    vec![
+        ("term", format!("{term}, voted for {}, follows {}", name(vote), name(status.leader))),
+        ("log", log),
+        ("", format!("durable {}  commit {}  apply {}", status.durable, status.commit, status.applied)),
+        ("state", format!("digest {} at {}", status.digest, status.applied)),
+    ]
+}
+
+/// Returns labeled values for a running node's timers, votes and traffic.
+fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static str, String)> {
+    let (status, metrics) = (&own.status, &own.metrics);
+    let ticks = |ticks: u64| duration(ticks * TICK_US);
+    let timer = if status.role == Role::Leader {
+        format!("heartbeat in {}, every {}", ticks(status.heartbeat_in), ticks(own.heartbeat_ticks))
+    } else {
+        format!("election {} of {}", ticks(status.election_elapsed), ticks(status.election_timeout))
+    };
+    let mut facts = vec![("timer", timer)];
+    if matches!(status.role, Role::Candidate | Role::PreCandidate) {
+        let votes: Vec<String> = status.votes.iter().map(ToString::to_string).collect();
+        facts.push(("votes", format!("{} of {}: {}", votes.len(), context.view.quorum(), votes.join(" "))));
+    }
+    if let Some((done, all)) = status.receiving {
+        facts.push(("receives", format!("snapshot, {} of {} ({}%)", size(done), size(all), percent(done, all))));
+    }
+    let (received, sent) = (rate(metrics.in_per_second), rate(metrics.out_per_second));
+    let (all_in, all_out) = (metrics.messages_in, metrics.messages_out);
+    facts.push(("messages", format!("in {received}/s ({all_in}), out {sent}/s ({all_out})")));
+    facts
+}
+
+/// Returns the lines about faults on the node's links.
+fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+    let theme = context.theme;
+    let mut cut_both = Vec::new();
+    let mut others = Vec::new();
+    for other in context.view.nodes.iter().map(|other| other.id).filter(|id| *id != node.id) {
+        let whole = |from, to| context.view.is_cut(from, to);
+        if whole(node.id, other) && whole(other, node.id) {
+            cut_both.push(other.to_string());
+            continue;
+        }
+        for (from, to) in [(node.id, other), (other, node.id)] {
+            for rule in context.view.rules_on(from, to) {
+                let said = links::describe_rule(rule);
+                others.push(format!("{from}{}{to} {said}", context.glyphs.to));
+            }
+        }
+    }
+    let mut lines = Vec::new();
+    let style = theme.style(Slot::Warn);
+    let muted = theme.style(Slot::Muted);
+    if !cut_both.is_empty() {
+        lines.push(vec![span(label("cut from"), muted), span(cut_both.join(" "), style)]);
+    }
+    if !others.is_empty() {
+        let wide = columns.saturating_sub(LABEL_WIDTH as u16);
+        for (at, part) in wrap(&others.join("; "), wide).into_iter().enumerate() {
+            lines.push(vec![span(label(if at == 0 { "links" } else { "" }), muted), span(part, style)]);
+        }
+    }
+    lines
+}
+
+/// Returns a table of the followers' progress, as tracked by the leader `node`.
+pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Line> {
+    let Some(followers) = node.followers.as_ref().filter(|all| !all.is_empty() && node.is_running()) else {
+        return Vec::new();
+    };
+    let theme = context.theme;
+    let heading = theme.style(Slot::Heading);
+    let wide = usize::from(layout::name_width(context.state));
+    let mut lines = vec![
+        Vec::new(),
+        vec![span(
+            format!(
+                "{:<wide$}  {:>7} {:>7}  {:<9} {:>8} {:>7}",
+                "#", "match", "next", "progress", "inflight", "silent"
+            ),
+            heading,
+        )],
+    ];
+    for peer in followers {
+        let mode = match (peer.mode, peer.snapshot) {
+            (None, _) => String::from(context.glyphs.unknown),
+            (Some(ProgressMode::Probe), _) => String::from("probe"),
+            (Some(ProgressMode::Replicate), _) => String::from("replicate"),
+            (Some(ProgressMode::Snapshot), Some((done, all))) => format!("snap {}%", percent(done, all)),
+            (Some(ProgressMode::Snapshot), None) => String::from("snapshot"),
+        };
+        let text = format!(
+            "{:<wide$}  {:>7} {:>7}  {:<9} {:>8} {:>7}",
+            peer.id,
+            or_dash(peer.match_index),
+            or_dash(peer.next_index),
+            truncate(&mode, 9, context.glyphs),
+            or_dash(peer.in_flight.map(|(messages, _)| messages)),
+            or_dash(peer.silent_us.map(duration))
+        );
+        let is_silent = peer.silent_us.zip(node.vitals.election_timeout_us).is_some_and(|(us, limit)| us >= 2 * limit);
+        let slot = if peer.counted && !is_silent { Slot::Text } else { Slot::Warn };
+        lines.push(vec![span(text, theme.style(slot))]);
+    }
+    lines
+}
+
+fn members(configuration: &Configuration) -> String {
+    let before = if configuration.is_joint() {
+        format!(", outgoing voters {}", format_node_ids(configuration.outgoing()))
+    } else {
+        String::new()
+    };
+    let learners = match configuration.learners() {
+        [] => String::new(),
+        learners => format!(", learners {}", format_node_ids(learners)),
+    };
+    let voters =
+        if configuration.voters().is_empty() { String::from("none") } else { format_node_ids(configuration.voters()) };
+    format!("voters {}{before}{learners}; at entry {}", voters, configuration.index())
+}
+
+/// Returns labeled values for the Raft status fields that the summary omits.
+fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
+    let runs = status.terms.iter().rev().take(5).map(|run| format!("{} from {}", run.term, run.first));
+    let mut facts = vec![
+        ("members", members(&status.configuration)),
+        ("terms", runs.collect::<Vec<_>>().join(", ")),
+        ("memory", format!("log {}, not committed {}", size(status.log_bytes), size(status.uncommitted_bytes))),
+        ("reads", format!("{} waiting", status.pending_reads)),
+        ("log", format!("entries up to version {}", status.log_version.version)),
+    ];
+    if let Some(node) = status.log_version.waits_for {
+        facts.push(("", format!("newer ones wait for {node}")));
+    }
+    if !status.refusals.is_empty() {
+        facts.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
+    }
+    if let Some(why) = &status.halted {
+        facts.push(("halted", sanitize(why)));
+    }
+    facts
+}
+
+fn metric_fields(metrics: &Metrics) -> Vec<(&'static str, String)> {
+    let ago = |us: u64| format!("{} ago", age(us));
+    let mut facts = vec![("leader", format!("last known {}", ago(metrics.since_leader_us)))];
+    if let Some(us) = metrics.uncommitted_us {
+        facts.push(("commit", format!("an entry has waited {}", duration(us))));
+    }
+    if let Some(us) = metrics.unsynced_us {
+        facts.push(("disk", format!("a write has waited {}", duration(us))));
+    }
+    let recent = &metrics.recent;
+    let elections = counted(metrics.elections as usize, "election", "elections");
+    facts.push(("campaigns", format!("{elections} since its start, {} since it last knew a leader", recent.campaigns)));
+    let led = recent.led.iter().map(|led| match led.ended {
+        Some(why) => format!("{} ({})", led.term, stepped_down(why)),
+        None => format!("{} (at this report)", led.term),
+    });
+    if !recent.led.is_empty() {
+        facts.push(("led term", led.collect::<Vec<_>>().join(", ")));
+    }
+    for run in &recent.replaced {
+        let by = run.by.map_or_else(String::new, |by| format!(" by {by}"));
+        facts.push(("replaced", format!("{} to {}{by} in term {}", run.from, run.to, run.term)));
+    }
+    let kinds = metrics.messages_by_kind.iter().map(|(kind, received, sent)| format!("{kind} {received}/{sent}"));
+    facts.push(("in/out", kinds.collect::<Vec<_>>().join(", ")));
+    facts
+}
+
+fn traffic_fields(traffic: &Traffic) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    for peer in &traffic.peers {
+        let bytes = peer
+            .bytes
+            .map_or_else(String::new, |(received, sent)| format!(", {} in, {} out", size(received), size(sent)));
+        let dropped = peer.dropped;
+        let lost = [
+            ("by faults", dropped.by_rule),
+            ("full queue", dropped.by_queue),
+            ("too old", dropped.by_age),
+            ("node too slow", dropped.by_inbox),
+            ("peer gone", dropped.by_detach),
+            ("unfit", dropped.invalid),
+            ("forged", dropped.forged),
+        ];
+        let lost: Vec<_> =
+            lost.iter().filter(|(_, count)| *count > 0).map(|(why, count)| format!("{count} {why}")).collect();
+        let lost = if lost.is_empty() { String::new() } else { format!("; dropped: {}", lost.join(", ")) };
+        facts.push((
+            "traffic",
+            format!("{} {}{bytes}{lost}", peer.id, counted(peer.received as usize, "message", "messages")),
+        ));
+    }
+    if traffic.turned_away + traffic.malformed > 0 {
+        facts.push(("port", format!("{} rejected, {} malformed", traffic.turned_away, traffic.malformed)));
+    }
+    facts
+}
+
+fn environment_fields(surroundings: &Surroundings) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    if let Some(disk) = surroundings.disk {
+        facts.push(("space", format!("{} of {} free", size(disk.free_bytes), size(disk.total_bytes))));
+    }
+    if let Some(days) = surroundings.certificate_days {
+        facts.push((
+            "TLS",
+            if days < 0 {
+                String::from("a certificate has expired")
+            } else {
+                format!("a certificate expires in {days} days")
+            },
+        ));
+    }
+    for link in &surroundings.links {
+        let round_trip = link.round_trip_us.map_or_else(|| String::from("no reply yet"), duration);
+        let clock = link.clock.map_or_else(String::new, |clock| {
+            let way = if clock.ahead_us < 0 { "behind" } else { "ahead" };
+            format!(", its clock {} {way}", duration(clock.ahead_us.unsigned_abs()))
+        });
+        let (from, to) = (link.lost_from, link.lost_to);
+        let lost = format!("lost {}/{} from it, {}/{} to it", from.lost, from.total, to.lost, to.total);
+        facts.push(("probes", format!("{} {round_trip}, {lost}{clock}", link.peer)));
+    }
+    facts
+}
+
+/// Returns the remaining details of a node's report, with the report's age.
+pub(crate) fn report_lines(
+    context: &DrawContext<'_>,
+    node: &NodeView,
+    own: &OwnReport,
+    columns: u16,
+) -> Vec<Vec<Span>> {
+    let age = context
+        .state
+        .age_us(node)
+        .map_or_else(|| String::from("just now, in this process"), |us| format!("{} ago", age(us)));
+    let age = if node.is_running() { age } else { String::from("before it stopped") };
+    let mut facts = vec![("reported", age)];
+    facts.extend(raft_fields(&own.status));
+    facts.extend(metric_fields(&own.metrics));
+    facts.extend(own.traffic.iter().flat_map(traffic_fields));
+    facts.extend(environment_fields(&node.surroundings));
+    let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
+    let mut lines = vec![Vec::new()];
+    lines.extend(facts.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));
+    lines
+}

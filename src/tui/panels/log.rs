@@ -1,0 +1,445 @@
+//! The log pane, with one row per node and one column per entry. A cell shows the entry's value, or
+//! its term under load.
+//!
+//! `[Oslo]` is applied, `(Oslo)` is committed, `Oslo` is neither, and `!Rome!` conflicts with the
+//! leader's log. Color only distinguishes terms. `‹` and `›` point to problems beyond the edge.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::{Modifier, Style};
+
+use super::nodes;
+use crate::insight::logs::{self, Cell, Standout, cell, standouts};
+use crate::model::{EntryContent, NodeView, RunState};
+use crate::raft::{Index, NodeId};
+use crate::tui::action::BrowseAction;
+use crate::tui::elements::{Pane, Tone};
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::{self, Areas, digits};
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::toast;
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, spans_width, width};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::{clock, or_dash};
+
+const GAP: LogColumn = LogColumn { index: None, width: 2 };
+
+/// A bar covers at least this many entries, so that a small lag looks small.
+const SPAN_MIN: u64 = 100;
+
+/// The scroll position of the log pane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogScroll {
+    Follow,
+    /// The pane starts at this log index.
+    From(Index),
+}
+
+/// One column of the log pane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogColumn {
+    /// The entry's index, or `None` for a gap of omitted entries.
+    pub index: Option<u64>,
+    /// The width in terminal cells, including the leading space.
+    pub width: u16,
+}
+
+/// Returns columns for as many of `indexes` as fit in `room`.
+pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut room: u16) -> Vec<LogColumn> {
+    let view = &state.view;
+    let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
+    let least = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
+    let shows_values = logs::shows_values(view);
+    let column = |index: u64| {
+        let labels =
+            view.nodes.iter().filter(|_| shows_values).filter_map(|node| logs::label(view, node, Index(index)));
+        let width = labels.map(|label| crate::util::text::width(&label) as u16 + 3).fold(least, u16::max);
+        room = room.checked_sub(width)?;
+        Some(LogColumn { index: Some(index), width })
+    };
+    indexes.map_while(column).collect()
+}
+
+/// Returns the columns that fit in `room`. While the pane follows the end of the log, an older
+/// conflict stays pinned at the left.
+#[must_use]
+pub fn visible_columns(state: &State, room: u16) -> Vec<LogColumn> {
+    let end = layout::log_end(state);
+    if let LogScroll::From(first) = state.log {
+        return fit_columns(state, first.0.max(1)..=end, room);
+    }
+    let newest =
+        |from: u64, room: u16| fit_columns(state, (from..=end).rev(), room).into_iter().rev().collect::<Vec<_>>();
+    let first_of = |columns: &[LogColumn]| columns.first().and_then(|column| column.index);
+    let all = newest(1, room);
+    let hidden = standouts(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first_of(&all));
+    let Some(conflict) = hidden else { return all };
+    let pinned = fit_columns(state, conflict.from..=conflict.to, room * 2 / 5);
+    if pinned.is_empty() {
+        return all;
+    }
+    let (next, used) = (conflict.from + pinned.len() as u64, pinned.iter().map(|column| column.width).sum::<u16>());
+    [pinned, vec![GAP], newest(next, room.saturating_sub(used + GAP.width))].concat()
+}
+
+/// Returns the indexes of the visible log entries.
+#[must_use]
+pub fn visible_indexes(state: &State) -> Vec<u64> {
+    let room = layout::areas(state.width, state.height, state).log_room(state);
+    visible_columns(state, room).into_iter().filter_map(|column| column.index).collect()
+}
+
+/// Returns the entry under the cursor. Without a cursor, returns the selected node's first visible
+/// entry that is conflicting or uncommitted.
+#[must_use]
+pub fn marked_entry(state: &State) -> Option<Index> {
+    let standout = || {
+        let (node, leader) = (state.selected_node()?, state.view.leader());
+        let stands_out = |index: &Index| matches!(cell(node, leader, *index), Cell::Conflict(_) | Cell::Pending(_));
+        visible_indexes(state).into_iter().map(Index).find(stands_out)
+    };
+    state.entry.or_else(standout)
+}
+
+/// Returns the entry that Enter opens: the marked one, or the last.
+#[must_use]
+pub fn selected_entry(state: &State) -> Option<Index> {
+    marked_entry(state).or_else(|| Some(Index(layout::log_end(state))).filter(|end| *end > Index::ZERO))
+}
+
+/// Returns the first visible index when `last` is the last visible index.
+fn first_before(state: &State, last: u64) -> u64 {
+    let room = layout::areas(state.width, state.height, state).log_room(state);
+    fit_columns(state, (1..=last).rev(), room).last().and_then(|column| column.index).unwrap_or(last)
+}
+
+/// Returns the first entry that any log still has.
+fn oldest_index(state: &State) -> u64 {
+    state.view.nodes.iter().filter_map(|node| node.first_index).min().map_or(1, |first| first.0.max(1))
+}
+
+/// Selects an entry and scrolls it into view.
+pub(crate) fn select_entry(state: &mut State, index: u64) {
+    state.entry = Some(Index(index));
+    let shown = visible_indexes(state);
+    if shown.contains(&index) {
+        return;
+    }
+    let is_before = shown.first().is_none_or(|first| index < *first);
+    let first = if is_before { index } else { first_before(state, index) };
+    state.log = if index >= layout::log_end(state) { LogScroll::Follow } else { LogScroll::From(Index(first.max(1))) };
+}
+
+/// Moves the log cursor by `by` entries.
+pub(crate) fn move_cursor(state: &mut State, by: i64) {
+    if let Some(now) = selected_entry(state) {
+        let next = now.0.saturating_add_signed(by).clamp(oldest_index(state), layout::log_end(state).max(1));
+        select_entry(state, next);
+    }
+}
+
+/// Scrolls the log without moving the cursor.
+pub(crate) fn scroll(state: &mut State, by: i64) {
+    let at_end = first_before(state, layout::log_end(state));
+    let first = if let LogScroll::From(first) = state.log { first.0 } else { at_end };
+    let next = first.saturating_add_signed(by).max(oldest_index(state).saturating_sub(1).max(1));
+    let is_end = next >= at_end;
+    state.log = if is_end { LogScroll::Follow } else { LogScroll::From(Index(next)) };
+}
+
+/// Jumps to the first entry, or resumes following the end of the log.
+pub(crate) fn jump_to_edge(state: &mut State, first: bool) {
+    state.entry = None;
+    state.log = LogScroll::Follow;
+    if first {
+        let oldest = oldest_index(state);
+        (state.entry, state.log) = (Some(Index(oldest)), LogScroll::From(Index(oldest)));
+    }
+}
+
+/// Selects the next missing, uncommitted or conflicting entry and its node, wrapping around at the
+/// end.
+pub(crate) fn select_next_problem(state: &mut State) {
+    let all = standouts(&state.view);
+    let here = state.entry.map(|entry| (entry.0, state.selected));
+    let next =
+        all.iter().find(|one| here.is_none_or(|here| (one.from, one.node) > here)).or_else(|| all.first()).copied();
+    match next {
+        Some(next) => {
+            state.selected = next.node;
+            select_entry(state, next.from);
+        }
+        None => toast(state, Tone::Good, String::from("no entry is missing, uncommitted or in conflict")),
+    }
+}
+
+fn cell_text(theme: &Theme, glyphs: &Glyphs, cell: Cell, label: Option<String>) -> (String, Style) {
+    let is_own = label.as_ref().is_some_and(|label| label.starts_with('*'));
+    let style = |term, slot| if is_own { theme.style(Slot::Muted) } else { theme.term(term).patch(theme.style(slot)) };
+    let (other, style) = match cell {
+        Cell::Unknown => (glyphs.unknown, theme.style(Slot::Unknown)),
+        Cell::Missing => (glyphs.missing, theme.style(Slot::EntryMissing)),
+        Cell::Snapshot => ("==", theme.style(Slot::EntrySnapshot)),
+        Cell::Conflict(_) => ("", theme.style(Slot::EntryConflict)),
+        Cell::Pending(term) => ("", style(term, Slot::EntryPending)),
+        Cell::Committed(term) => ("", style(term, Slot::EntryCommitted)),
+        Cell::Applied(term) => ("", style(term, Slot::EntryApplied)),
+    };
+    (cell.marked(label).unwrap_or_else(|| format!(" {other}")), style)
+}
+
+/// A widget that draws the visible log entries of each node, below their indexes.
+struct LogMatrix<'a> {
+    context: &'a DrawContext<'a>,
+    inner: Rect,
+    columns: Vec<LogColumn>,
+    /// The width of the node labels before the first entry.
+    label: u16,
+    standouts: Vec<Standout>,
+    /// The entry that Enter opens, if the log pane has the focus.
+    selected: Option<Index>,
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    let area = areas.log;
+    if area.is_empty() {
+        return;
+    }
+    if state.view.is_polled() {
+        return draw_index_bars(state, theme, area, buf);
+    }
+    let context = DrawContext::new(state, theme);
+    let focused = state.focus == Pane::Log;
+    if !areas.is_joined {
+        let note = legend(state, theme, area.width.saturating_sub(12));
+        draw_frame(state, theme, area, buf, &PaneFrame { title: "Log", note: &note, focused, boxed: areas.boxed });
+    }
+    let inner = areas.inner(area);
+    let matrix = LogMatrix {
+        context: &context,
+        inner,
+        columns: visible_columns(state, areas.log_room(state)),
+        label: areas.log_label(state),
+        standouts: standouts(&state.view),
+        selected: focused.then(|| selected_entry(state)).flatten(),
+    };
+    matrix.draw_indexes(buf);
+    let line = state.zoomed && state.view.nodes.len() + 1 < usize::from(inner.height);
+    let rows = usize::from(inner.height.saturating_sub(1 + u16::from(line)));
+    for (row, node) in nodes::visible_nodes(state, rows).into_iter().enumerate() {
+        matrix.draw_row(node, u16::try_from(row + 1).unwrap_or(u16::MAX), buf);
+    }
+    if line {
+        draw_leader_line(&context, inner, buf);
+    }
+}
+
+/// Returns as much of the log's legend as fits in `room`.
+pub(crate) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
+    let follow = format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow));
+    let commit = state.view.leader().and_then(|leader| leader.commit);
+    let parts = [
+        (state.log != LogScroll::Follow).then_some(follow.as_str()),
+        Some("[ ] committed"),
+        // Either of two conflicting entries may survive until the leader commits its version.
+        standouts(&state.view)
+            .iter()
+            .find(|one| one.is_conflict)
+            .map(|one| if Some(Index(one.from)) <= commit { "! will be replaced" } else { "! conflict" }),
+        Some(if logs::shows_values(&state.view) { "* internal entry" } else { "each cell shows its term" }),
+    ];
+    let mut spans: Vec<Span> = Vec::new();
+    for part in parts.into_iter().flatten() {
+        let text = format!("{}{part}", if spans.is_empty() { "" } else { "   " });
+        if spans_width(&spans) + width(&text) <= room {
+            spans.push(span(text, theme.style(Slot::Muted)));
+        }
+    }
+    spans
+}
+
+impl LogMatrix<'_> {
+    /// Returns the x coordinate of the column with index `place`.
+    fn start_of(&self, place: usize) -> u16 {
+        self.inner.x + self.label + self.columns.iter().take(place).map(|column| column.width).sum::<u16>()
+    }
+
+    /// Draws the indexes above the entries. If they overlap, the selected entry and then the newest
+    /// entries take priority.
+    fn draw_indexes(&self, buf: &mut Buffer) {
+        let DrawContext { state, theme, .. } = self.context;
+        if self.columns.is_empty() {
+            LineWriter::new(buf, self.inner, 0, state)
+                .skip(self.label + 1)
+                .put("no entries yet", theme.style(Slot::Muted));
+        }
+        let places = self.columns.iter().enumerate().rev();
+        let mut indexes: Vec<_> = places.filter_map(|(place, column)| Some((place, Index(column.index?)))).collect();
+        indexes.sort_by_key(|(_, index)| self.selected != Some(*index));
+        let mut taken: Vec<(u16, u16)> = Vec::new();
+        for (place, index) in indexes {
+            let digits = layout::digits(index.0);
+            let from = (self.start_of(place) + 2).min(self.start_of(place + 1).saturating_sub(digits));
+            if from >= self.inner.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
+                taken.push((from, from + digits));
+                let slot = if self.selected == Some(index) { Slot::Cursor } else { Slot::Heading };
+                LineWriter::new(buf, self.inner, 0, state).to(from).put(&index.to_string(), theme.style(slot));
+            }
+        }
+    }
+
+    fn draw_row(&self, node: &NodeView, y: u16, buf: &mut Buffer) {
+        let Self { context, inner, .. } = self;
+        let DrawContext { state, theme, glyphs, .. } = context;
+        let is_selected = context.is_selected(node);
+        if is_selected {
+            let band = Rect { y: inner.y + y, height: 1, ..*inner };
+            buf.set_style(band.intersection(*inner).intersection(buf.area), theme.style(Slot::Selection));
+        }
+        let is_old = state.stale_us(node).is_some() || matches!(node.run_state, RunState::Unreachable { .. });
+        let mut pen = LineWriter::new(buf, *inner, y, state);
+        if self.label > 0 {
+            let (_, style) = context.role(node, true);
+            pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
+            pen.field(&[span(node.id.to_string(), style)], layout::name_width(state), false).skip(1);
+            pen.put(glyphs.node(node), style);
+        }
+        let shows_values = logs::shows_values(context.view);
+        for column in &self.columns {
+            let Some(index) = column.index.map(Index) else {
+                pen.field(&[span(glyphs.ellipsis, theme.style(Slot::Muted))], column.width, true);
+                continue;
+            };
+            let label = shows_values.then(|| logs::label(context.view, node, index)).flatten();
+            let label = label.map(|label| label.replace('…', glyphs.ellipsis));
+            let (text, style) = cell_text(theme, glyphs, cell(node, context.leader, index), label);
+            let style = if is_old { style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM) } else { style };
+            let style = if is_selected && self.selected == Some(index) { theme.style(Slot::Cursor) } else { style };
+            pen.skip(1).field(&[span(text, style)], column.width - 1, false);
+        }
+        self.draw_edges(node.id, y, buf);
+    }
+
+    /// Draws arrows at the edges of a row if the node has problem entries out of view.
+    fn draw_edges(&self, node: NodeId, y: u16, buf: &mut Buffer) {
+        let DrawContext { state, theme, glyphs, .. } = self.context;
+        let mut entries = self.columns.iter().filter_map(|column| column.index);
+        let Some((first, last)) = entries.next().map(|first| (first, entries.next_back().unwrap_or(first))) else {
+            return;
+        };
+        let left = self.inner.x.saturating_add(self.label);
+        let right = self.start_of(self.columns.len());
+        let of_node = || self.standouts.iter().filter(|one| one.node == node);
+        let before = of_node().filter(|one| one.to < first).map(|one| one.is_conflict).max();
+        let after = of_node().filter(|one| one.from > last).map(|one| one.is_conflict).max();
+        for (glyph, column, beyond) in [(glyphs.before, left, before), (glyphs.after, right, after)] {
+            if let Some(is_conflict) = beyond {
+                let slot = if is_conflict { Slot::EntryConflict } else { Slot::Warn };
+                LineWriter::new(buf, self.inner, y, state).to(column).put(glyph, theme.style(slot));
+            }
+        }
+    }
+}
+
+/// Draws the leader's commit index and each follower's match and next index.
+fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
+    let theme = context.theme;
+    let y = inner.height.saturating_sub(1);
+    let muted = theme.style(Slot::Muted);
+    let mut pen = LineWriter::new(buf, inner, y, context.state);
+    pen.skip(2);
+    let Some(leader) = context.leader else {
+        pen.put("no leader: no entries are sent", muted);
+        return;
+    };
+    let text = theme.style(Slot::Text);
+    let matches: Vec<(NodeId, Option<Index>)> =
+        leader.followers.iter().flatten().map(|peer| (peer.id, peer.match_index)).collect();
+    let nexts: Vec<(NodeId, Option<Index>)> =
+        leader.followers.iter().flatten().map(|peer| (peer.id, peer.next_index)).collect();
+    pen.put(&format!("{} knows", leader.id), theme.style(Slot::Leader));
+    pen.put(&format!("  committed {}", or_dash(leader.commit)), text);
+    let one = |(id, index): &(NodeId, Option<Index>)| format!(" {id} {}", or_dash(*index));
+    for (word, values) in [("match", matches), ("next", nexts)] {
+        let list: String = values.iter().map(one).collect();
+        if u16::try_from(word.len() + list.len() + 3).unwrap_or(u16::MAX) > pen.left() {
+            return;
+        }
+        pen.put(&format!("   {word}"), muted).put(&list, text);
+    }
+}
+
+pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    if areas.contents.is_empty() {
+        return;
+    }
+    let context = DrawContext::new(state, theme);
+    let frame = PaneFrame { title: "Entries", note: &[], focused: false, boxed: areas.boxed };
+    let inner = draw_frame(state, theme, areas.contents, buf, &frame);
+    if state.view.is_polled() {
+        LineWriter::new(buf, inner, 0, state)
+            .skip(2)
+            .put("entries are not read from this cluster", theme.style(Slot::Muted));
+        return;
+    }
+    let mut shown = visible_indexes(state);
+    shown.reverse();
+    let rows = usize::from(inner.height);
+    let marked = selected_entry(state);
+    let place = marked.and_then(|marked| shown.iter().position(|index| Index(*index) == marked)).unwrap_or(0);
+    let hidden = (place + 1).saturating_sub(rows);
+    let wide = usize::from(layout::digits(layout::log_end(state)));
+    let muted = theme.style(Slot::Muted);
+    for (row, index) in (0..inner.height).zip(shown.into_iter().skip(hidden).map(Index)) {
+        let mut pen = LineWriter::new(buf, inner, row, state);
+        let is_marked = state.entry.is_some() && marked == Some(index);
+        pen.put(if is_marked { context.glyphs.mark } else { " " }, theme.style(Slot::Key)).skip(1);
+        let (word, term, slot) = match context.leader.map(|leader| cell(leader, None, index)) {
+            Some(Cell::Applied(term)) => ("applied", Some(term), Slot::EntryApplied),
+            Some(Cell::Committed(term)) => ("committed", Some(term), Slot::EntryCommitted),
+            Some(Cell::Pending(term) | Cell::Conflict(term)) => ("pending", Some(term), Slot::EntryPending),
+            Some(Cell::Snapshot) => ("in snapshot", None, Slot::EntrySnapshot),
+            Some(Cell::Missing | Cell::Unknown) | None => ("no leader", None, Slot::Muted),
+        };
+        let term = term.map_or_else(String::new, |term| format!("t{term}"));
+        pen.put(&format!("{:>wide$} {term:<4} ", index.0), theme.style(slot)).put(&format!("{word:<12}"), muted);
+        let at = state.told.committed_us(index).map(clock).unwrap_or_default();
+        pen.put(&format!("{at:<10}"), muted);
+        let content = context.leader.and_then(|leader| leader.content_at(index)).map(EntryContent::text);
+        match state.told.command(index).map(|(command, _)| command).or(content) {
+            Some(command) => pen.put(command, theme.style(Slot::Text)),
+            None if word == "applied" => pen.put("internal entry or unknown command", muted),
+            None => pen.put(context.glyphs.unknown, muted),
+        };
+    }
+}
+
+pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let context = DrawContext::new(state, theme);
+    let muted = theme.style(Slot::Muted);
+    let note = [span(format!("{} reports indices, not entries", sanitize(&state.view.engine.name)), muted)];
+    let boxed = layout::areas(state.width, state.height, state).boxed;
+    let frame = PaneFrame { title: "Log", note: &note, focused: state.focus == Pane::Log, boxed };
+    let inner = draw_frame(state, theme, area, buf, &frame);
+    let indices = || state.view.nodes.iter().flat_map(|node| [node.applied, node.commit]).flatten();
+    let end = indices().max().unwrap_or_default().0;
+    let start = indices().min().unwrap_or_default().0.min(end.saturating_sub(SPAN_MIN));
+    let digits = usize::from(layout::digits(end));
+    for (row, node) in (0..inner.height).zip(nodes::visible_nodes(state, usize::from(inner.height))) {
+        let mut pen = LineWriter::new(buf, inner, row, state);
+        let name = [span(node.id.to_string(), context.role(node, true).1)];
+        pen.skip(2).field(&name, layout::name_width(state), false).skip(1);
+        let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
+        let (applied, commit) = (or_dash(node.applied), or_dash(node.commit));
+        pen.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
+        let room = u128::from(pen.left().saturating_sub(1));
+        let cells = |index: u64| (u128::from(index - start) * room / u128::from((end - start).max(1))) as usize;
+        let done = node.applied.map_or(0, |index| cells(index.0));
+        let rest = node.commit.map_or(0, |index| cells(index.0)).saturating_sub(done);
+        pen.put(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
+        pen.put(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
+    }
+}

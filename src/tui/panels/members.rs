@@ -1,0 +1,368 @@
+//! The members editor, which drafts a membership change and shows the majorities before and after
+//! it.
+//!
+//! A draft translates to a single command. The cluster is unchanged until that command runs.
+
+use std::collections::BTreeMap;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+
+use super::prompt::{self, PromptKind};
+use crate::insight;
+use crate::model::{ClusterView, Hosting, MemberOperation, MemberPlan, NodeView, Operation};
+use crate::raft::{ChangeRefusal, Configuration, NodeId};
+use crate::tui::action::MembersAction;
+use crate::tui::command;
+use crate::tui::effect::Effect;
+use crate::tui::elements::Tone;
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::layout::{self, centered};
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{request_typed, toast};
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::writer::LineWriter;
+
+/// The width of the status column.
+const STATUS_WIDTH: u16 = 11;
+/// The number of rows below the table, for the voter sets, removed ids, forecast and command.
+const SUMMARY_HEIGHT: u16 = 8;
+/// The maximum number of removed ids listed. The highest ids are shown.
+const MAX_REMOVED: u64 = 8;
+
+/// A node's membership status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberStatus {
+    Voter,
+    /// The node replicates the log but does not vote.
+    Learner,
+    /// The node has not joined yet, or was removed.
+    Out,
+}
+
+impl MemberStatus {
+    /// Returns the status of `node`. In a joint configuration, this is the status before the
+    /// change.
+    #[must_use]
+    pub fn of(node: NodeId, members: &Configuration) -> Self {
+        let voters = if members.is_joint() { members.outgoing() } else { members.voters() };
+        if voters.contains(&node) {
+            Self::Voter
+        } else if members.is_member(node) {
+            Self::Learner
+        } else {
+            Self::Out
+        }
+    }
+}
+
+/// A row of the members editor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberRow {
+    pub node: NodeId,
+    /// The node's current status.
+    pub now: MemberStatus,
+    /// The node's status after the change.
+    pub then: MemberStatus,
+}
+
+/// A draft of a membership change. It stores only the edits, so it stays valid when the membership
+/// changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MembersDraft {
+    /// The requested status of each edited or new node.
+    pub wishes: BTreeMap<NodeId, MemberStatus>,
+    /// The index of the selected node.
+    pub cursor: usize,
+    /// The reason why the draft could not be applied.
+    pub complaint: Option<String>,
+}
+
+impl MembersDraft {
+    /// Returns the members, and the new nodes of the draft, by id.
+    #[must_use]
+    pub fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
+        let members = &view.members;
+        let mut nodes = members.members();
+        nodes
+            .extend(self.wishes.keys().copied().filter(|node| !members.is_member(*node) && *node >= members.next_id()));
+        let row = |node| {
+            let now = MemberStatus::of(node, members);
+            let then = if members.is_joint() { MemberStatus::of(node, &members.after_joint()) } else { now };
+            MemberRow { node, now, then: self.wishes.get(&node).copied().unwrap_or(then) }
+        };
+        nodes.into_iter().map(row).collect()
+    }
+
+    /// Returns the selected row.
+    #[must_use]
+    pub fn picked(&self, view: &ClusterView) -> Option<MemberRow> {
+        let rows = self.rows(view);
+        rows.get(self.cursor.min(rows.len().saturating_sub(1))).copied()
+    }
+
+    /// Requests a status for a node, or drops the edit if the node already has that status.
+    pub fn wish(&mut self, row: MemberRow, then: MemberStatus) {
+        if row.now == then {
+            self.wishes.remove(&row.node);
+        } else {
+            self.wishes.insert(row.node, then);
+        }
+    }
+
+    /// Adds a new voter to the draft and returns its id. A draft can add only one node.
+    pub fn add(&mut self, view: &ClusterView) -> NodeId {
+        let new = view.members.next_id();
+        self.wishes.entry(new).or_insert(MemberStatus::Voter);
+        new
+    }
+
+    /// Returns the operation that applies the draft, or `None` if nothing changes. Fails if no
+    /// single operation can apply the draft.
+    pub fn operation(&self, view: &ClusterView) -> Result<Option<MemberOperation>, String> {
+        if view.members.is_joint() {
+            return if self.wishes.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };
+        }
+        let rows = self.rows(view);
+        let changed: Vec<_> = rows.iter().filter(|row| row.now != row.then).collect();
+        let one = |row: &MemberRow| {
+            let node = row.node;
+            match (row.now, row.then) {
+                (MemberStatus::Out, then) => {
+                    MemberOperation::Add { node, address: None, learner: then == MemberStatus::Learner }
+                }
+                (_, MemberStatus::Voter) => MemberOperation::Promote(node),
+                (_, MemberStatus::Learner) => MemberOperation::Demote(node),
+                (_, MemberStatus::Out) => MemberOperation::Remove(node),
+            }
+        };
+        match changed[..] {
+            [] => Ok(None),
+            [row] => Ok(Some(one(row))),
+            [
+                MemberRow { node: old, now: MemberStatus::Voter, then: MemberStatus::Out },
+                MemberRow { node: new, now: MemberStatus::Out, then: MemberStatus::Voter },
+            ] => Ok(Some(MemberOperation::Replace { old: *old, new: *new, address: None })),
+            _ => Err("make one change or replace one voter at a time: press c to start over".to_owned()),
+        }
+    }
+}
+
+/// Opens the editor at the selected node.
+pub(crate) fn open(state: &mut State) {
+    let rows = MembersDraft::default().rows(&state.view);
+    let cursor = rows.iter().position(|row| row.node == state.selected).unwrap_or(0);
+    state.mode = InputMode::Members(MembersDraft { cursor, ..MembersDraft::default() });
+}
+
+pub(crate) fn handle_action(state: &mut State, action: MembersAction, key: Key) -> Vec<Effect> {
+    let InputMode::Members(draft) = &mut state.mode else { return Vec::new() };
+    let rows = draft.rows(&state.view);
+    let last = rows.len().saturating_sub(1);
+    draft.cursor = draft.cursor.min(last);
+    draft.complaint = None;
+    let picked = rows.get(draft.cursor).copied();
+    match (action, picked) {
+        (MembersAction::Up, _) => draft.cursor = draft.cursor.saturating_sub(1),
+        (MembersAction::Down, _) => draft.cursor = if draft.cursor == last { 0 } else { draft.cursor + 1 },
+        (MembersAction::Digit, _) => {
+            let digit = if let KeyCode::Char(c) = key.code { c.to_digit(10) } else { None };
+            match rows.iter().position(|row| Some(row.node.0) == digit.map(u64::from)) {
+                Some(place) => draft.cursor = place,
+                None => toast(state, Tone::Warn, format!("there is no n{key}")),
+            }
+        }
+        (MembersAction::Voter, Some(row)) => draft.wish(row, MemberStatus::Voter),
+        (MembersAction::Learner, Some(row)) => draft.wish(row, MemberStatus::Learner),
+        (MembersAction::Remove, Some(row)) => draft.wish(row, MemberStatus::Out),
+        (MembersAction::Add, _) => {
+            let new = draft.add(&state.view);
+            draft.cursor = draft.rows(&state.view).iter().position(|row| row.node == new).unwrap_or(0);
+        }
+        (MembersAction::Replace, Some(row)) => {
+            draft.wish(row, MemberStatus::Out);
+            draft.add(&state.view);
+        }
+        (MembersAction::Clear, _) => draft.wishes.clear(),
+        (MembersAction::Cancel, _) => state.mode = InputMode::Browse,
+        (MembersAction::Write, _) => {
+            let line = draft.operation(&state.view).ok().flatten();
+            edit_as_command(state, line.as_ref());
+        }
+        (MembersAction::Apply, _) => return apply(state),
+        (MembersAction::Voter | MembersAction::Learner | MembersAction::Remove | MembersAction::Replace, None) => {}
+    }
+    Vec::new()
+}
+
+/// Opens the command prompt with the command that is equivalent to the draft.
+fn edit_as_command(state: &mut State, operation: Option<&MemberOperation>) {
+    let line = match operation {
+        Some(operation) => command::line(state.grammar, &Operation::Members(operation.clone())) + " ",
+        None => "member ".to_owned(),
+    };
+    prompt::open_with(state, PromptKind::Command, line);
+}
+
+fn apply(state: &mut State) -> Vec<Effect> {
+    let InputMode::Members(draft) = &mut state.mode else { return Vec::new() };
+    let operation = match draft.operation(&state.view) {
+        Ok(Some(operation)) => operation,
+        Ok(None) => {
+            draft.complaint = Some("nothing would change: a adds a node, x removes one, r replaces one".to_owned());
+            return Vec::new();
+        }
+        Err(why) => {
+            draft.complaint = Some(why);
+            return Vec::new();
+        }
+    };
+    if let Err(refused) = MemberPlan::of(&state.view, &operation) {
+        draft.complaint = Some(sanitize(&refused.why));
+        return Vec::new();
+    }
+    let is_new = matches!(operation, MemberOperation::Add { .. } | MemberOperation::Replace { .. });
+    if is_new && state.view.session.hosting == Hosting::Attached {
+        edit_as_command(state, Some(&operation));
+        toast(state, Tone::Info, "add the new node's peer address: HOST:PORT".to_owned());
+        return Vec::new();
+    }
+    state.mode = InputMode::Browse;
+    request_typed(state, Operation::Members(operation))
+}
+
+pub(crate) fn draw(state: &State, draft: &MembersDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let context = DrawContext::new(state, theme);
+    let nodes = draft.rows(context.view);
+    let count = u16::try_from(nodes.len()).unwrap_or(u16::MAX);
+    let place = centered(area, 84, count.saturating_add(SUMMARY_HEIGHT + 3));
+    clear(theme, place, buf);
+    let muted = theme.style(Slot::Muted);
+    let note = [span("a draft: nothing changes until Enter", muted)];
+    let frame = PaneFrame { title: "Members", note: &note, focused: true, boxed: true };
+    let inner = draw_frame(state, theme, place, buf, &frame);
+
+    let heading = theme.style(Slot::Heading);
+    let label = 2 + layout::name_width(state) + 1 + 17;
+    let mut pen = LineWriter::new(buf, inner, 0, state);
+    pen.field(&[span("  node", heading)], label + 1, false);
+    pen.field(&[span("now", heading)], STATUS_WIDTH, false).put("then", heading);
+    let rows = usize::from(inner.height.saturating_sub(SUMMARY_HEIGHT + 1).max(1)).min(nodes.len());
+    let cursor = draft.cursor.min(nodes.len().saturating_sub(1));
+    let first = cursor.saturating_sub(rows.saturating_sub(1));
+    for (place, row) in nodes.iter().enumerate().skip(first).take(rows) {
+        let y = u16::try_from(place - first + 1).unwrap_or(u16::MAX);
+        let line = Rect { y: inner.y.saturating_add(y), height: 1, ..inner }.intersection(inner);
+        draw_row(&context, *row, place == cursor, label, line, buf);
+    }
+    let y = u16::try_from(rows).unwrap_or(u16::MAX).saturating_add(2);
+    let below = Rect { y: inner.y.saturating_add(y), height: inner.height.saturating_sub(y), ..inner };
+    draw_summary(&context, draft, below, buf);
+}
+
+fn draw_row(context: &DrawContext<'_>, row: MemberRow, picked: bool, label: u16, line: Rect, buf: &mut Buffer) {
+    let (theme, state) = (context.theme, context.state);
+    if line.is_empty() {
+        return;
+    }
+    if picked {
+        buf.set_style(line, theme.style(Slot::Selection));
+    }
+    let role = context.view.node(row.node).map(|node| context.role(node, false));
+    let (role, style) = role.unwrap_or_else(|| (String::from("+ new"), theme.style(Slot::Info)));
+    let mut pen = LineWriter::new(buf, line, 0, state);
+    let start = pen.column();
+    pen.field(&[span(if picked { context.glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
+    pen.field(&[span(row.node.to_string(), style)], layout::name_width(state), false).skip(1);
+    pen.field(&[span(role, style)], 17, false).to(start + label + 1);
+    let seat = |seat: MemberStatus| match seat {
+        MemberStatus::Voter => span("voter", theme.style(Slot::Text)),
+        MemberStatus::Learner => span("learner", theme.style(Slot::Text)),
+        MemberStatus::Out => span(context.glyphs.unknown, theme.style(Slot::Muted)),
+    };
+    pen.field(&[seat(row.now)], STATUS_WIDTH, false);
+    pen.spans(&[match row.then {
+        _ if row.now == row.then => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
+        MemberStatus::Voter => span("VOTER", theme.style(Slot::Ok)),
+        MemberStatus::Learner => span("LEARNER", theme.style(Slot::Info)),
+        MemberStatus::Out => span("REMOVED", theme.style(Slot::Bad)),
+    }]);
+}
+
+/// Draws the majorities before and after the change, the forecast, and the equivalent command.
+fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf: &mut Buffer) {
+    let (theme, state, members) = (context.theme, context.state, &context.view.members);
+    let muted = theme.style(Slot::Muted);
+    let operation = draft.operation(context.view);
+    let plan = operation.clone().ok().flatten().map(|operation| MemberPlan::of(context.view, &operation));
+    let after = plan.as_ref().and_then(|plan| plan.as_ref().ok());
+    let sets: Vec<(&str, &[NodeId], Option<NodeId>)> = if members.is_joint() {
+        vec![("before", members.outgoing(), None), ("after", members.voters(), None)]
+    } else {
+        let then = after.map(|plan| ("then", plan.after.voters(), plan.added));
+        std::iter::once(("now", members.voters(), None)).chain(then).collect()
+    };
+    for (y, (word, voters, new)) in (0..).zip(sets) {
+        let line = voters_line(context, word, voters, new);
+        LineWriter::new(buf, area, y, state).skip(2).spans(&line);
+    }
+    if let Some(gone) = removed_line(context) {
+        LineWriter::new(buf, area, 2, state).skip(2).spans(&gone);
+    }
+    let (text, style) = match (&draft.complaint, &operation, &plan) {
+        (Some(complaint), ..) => (complaint.clone(), theme.style(Slot::Error)),
+        (None, Err(why), _) => (why.clone(), theme.style(Slot::Error)),
+        (None, _, Some(Err(refused))) => (sanitize(&refused.why), theme.style(Slot::Bad)),
+        (None, Ok(Some(operation)), Some(Ok(plan))) => {
+            let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));
+            let course = forecast.map(|forecast| format!("; {}", sanitize(&insight::forecast_in_short(&forecast))));
+            (plan.tolerance() + &course.unwrap_or_default(), theme.style(Slot::Text))
+        }
+        (None, Ok(_), _) if members.is_joint() => {
+            ("both majorities are needed until the voter change completes".to_owned(), theme.style(Slot::Warn))
+        }
+        (None, Ok(_), _) => ("a adds a node, x removes one, r replaces one".to_owned(), muted),
+    };
+    LineWriter::new(buf, area, 4, state).skip(2).put(&text, style);
+    if let Ok(Some(operation)) = operation {
+        let line = command::line(state.grammar, &Operation::Members(operation));
+        LineWriter::new(buf, area, 5, state).skip(2).put(&format!("$ {line}"), theme.style(Slot::Input));
+    }
+}
+
+/// Formats a voter set with the number of running voters and the size of its majority.
+fn voters_line(context: &DrawContext<'_>, word: &'static str, voters: &[NodeId], new: Option<NodeId>) -> Vec<Span> {
+    let theme = context.theme;
+    let runs = |voter: &&NodeId| new == Some(**voter) || context.view.node(**voter).is_some_and(NodeView::is_running);
+    let (up, majority) = (voters.iter().filter(runs).count(), voters.len() / 2 + 1);
+    let names: Vec<_> = voters.iter().map(ToString::to_string).collect();
+    let (has, slot): (_, Slot) = if up >= majority { ("QUORUM", Slot::Ok) } else { ("no quorum", Slot::Bad) };
+    let spare = up.saturating_sub(majority);
+    let may_fail = match (up >= majority, spare) {
+        (false, _) => String::from("  writes stop"),
+        (true, 0) => String::from("  no more may fail"),
+        (true, spare) => format!("  {spare} more may fail"),
+    };
+    let muted: Style = theme.style(Slot::Muted);
+    vec![
+        span(format!("{word:<8}"), muted),
+        span(format!("{:<24}", names.join(" ")), theme.style(Slot::Text)),
+        span(format!(" {has} {up} up, needs {majority}"), theme.style(slot)),
+        span(may_fail, muted),
+    ]
+}
+
+/// Returns the line that lists removed nodes, whose ids are never reused.
+fn removed_line(context: &DrawContext<'_>) -> Option<Vec<Span>> {
+    let members = &context.view.members;
+    let ids = (1..members.next_id().0).rev().map(NodeId).filter(|node| members.has_removed(*node));
+    let mut gone: Vec<_> = ids.take(MAX_REMOVED as usize).map(|node| node.to_string()).collect();
+    gone.reverse();
+    let muted = context.theme.style(Slot::Muted);
+    let names = span(format!("{:<24}", gone.join(" ")), context.theme.style(Slot::Down));
+    (!gone.is_empty()).then(|| vec![span("removed ", muted), names, span(" permanently: ids are retired", muted)])
+}

@@ -1,0 +1,33 @@
+//! The dashboard's panels. Each module holds one panel's state, key handling and drawing.
+
+pub mod clients;
+pub mod comparison;
+pub mod diagnosis;
+pub mod diagram;
+pub mod dialog;
+pub mod drills;
+pub mod entry;
+pub mod events;
+pub mod forecasts;
+pub mod groups;
+pub mod header;
+pub mod health;
+pub mod help;
+pub mod hints;
+pub mod inspector;
+pub mod links;
+pub mod log;
+pub mod members;
+pub mod menu;
+pub mod messages;
+pub mod nodes;
+pub mod notice;
+pub mod page;
+pub mod partition;
+pub mod presentation;
+pub mod prompt;
+pub mod safety;
+pub mod search;
+pub mod side;
+pub mod timeline;
+pub mod tour;

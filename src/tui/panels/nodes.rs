@@ -1,0 +1,532 @@
+//! The node table, with its selection, filter and sort order.
+//!
+//! A stopped or unreachable node shows its last report dimmed, without timers or rates. A value
+//! that was never reported is not drawn as a number.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::{events, log};
+use crate::insight::{self, Presence};
+use crate::model::{Hosting, LinkTraffic, Metrics, NodeView, ReadProbe, RunState, STALE_US};
+use crate::raft::status::Status;
+use crate::raft::{Index, NodeId, Role};
+use crate::tui::elements::{Pane, Tone};
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::filters::{PINS_MAX, matches_filter};
+use crate::tui::layout;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::toast;
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, width};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
+
+/// The priority of the partition and joint-configuration columns, which are shown even if
+/// `--columns` omits them.
+const ALWAYS: u8 = u8::MAX;
+
+/// The columns that the default layout always shows.
+const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "apply", "sent", "received"];
+
+/// Columns that stay empty for polled members.
+const STREAMED_ONLY: [&str; 10] =
+    ["first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
+
+/// The order of the nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NodeOrder {
+    #[default]
+    Id,
+    /// The leader, then nodes that are missing or not trusted, then the others.
+    TroubleFirst,
+    /// Sorted by lag, largest first.
+    Lag,
+}
+
+impl NodeOrder {
+    /// Returns the label shown in the table's frame, which is empty for the default order.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Id => "",
+            Self::TroubleFirst => "by health",
+            Self::Lag => "by lag",
+        }
+    }
+
+    /// Returns the next sort order in the cycle.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        match self {
+            Self::Id => Self::TroubleFirst,
+            Self::TroubleFirst => Self::Lag,
+            Self::Lag => Self::Id,
+        }
+    }
+}
+
+/// Pins what is selected, or unpins it. Among events, with none selected, it unpins all if there
+/// are pins.
+pub fn toggle_pin(state: &mut State) {
+    fn toggle<T>(pins: &mut Vec<T>, new: T, is_same: impl Fn(&T, &T) -> bool) {
+        match pins.iter().position(|pin| is_same(pin, &new)) {
+            Some(at) => drop(pins.remove(at)),
+            None => pins.push(new),
+        }
+        pins.drain(..pins.len().saturating_sub(PINS_MAX));
+    }
+    let newest = events::newest_event(state);
+    let State { pins, events, .. } = state;
+    let selected = events.at.map(|at| at.selected);
+    if state.focus != Pane::Events {
+        toggle(&mut pins.nodes, state.selected, NodeId::eq);
+    } else if selected.is_none() && !pins.events.is_empty() {
+        pins.events.clear();
+    } else if let Some(line) = selected.or(newest).and_then(|serial| events.line(serial)) {
+        toggle(&mut pins.events, line.clone(), |one, other| (one.at_us, &one.text) == (other.at_us, &other.text));
+    }
+}
+
+/// Returns the nodes that match the filter, in display order.
+#[must_use]
+pub fn sorted_nodes(state: &State) -> Vec<&NodeView> {
+    let view = &state.view;
+    let mut nodes: Vec<_> = view.nodes.iter().filter(|node| shows_node(state, node)).collect();
+    let leader = view.leader().map(|leader| leader.id);
+    match state.order {
+        NodeOrder::Id => {}
+        NodeOrder::TroubleFirst => nodes.sort_by_key(|node| {
+            let is_well = insight::presence(view, node) == Presence::Up && !node.is_quarantined();
+            (Some(node.id) != leader, is_well)
+        }),
+        NodeOrder::Lag => nodes.sort_by_key(|node| std::cmp::Reverse(view.lag(node))),
+    }
+    nodes.sort_by_key(|node| !state.pins.nodes.contains(&node.id));
+    nodes
+}
+
+fn shows_node(state: &State, node: &NodeView) -> bool {
+    let filter = &state.filters.nodes;
+    if filter.is_empty() || state.pins.nodes.contains(&node.id) {
+        return true;
+    }
+    let role = node.role_name().unwrap_or_default();
+    let address = node.reach.as_ref().map_or("", |reach| reach.address.as_str());
+    let presence = insight::presence(&state.view, node).name();
+    matches_filter(filter, &format!("{} {role} {} {presence} {address}", node.id, node.run_state.name()))
+}
+
+/// Returns the nodes to show in `rows` rows. The selected node and the leader take priority, then
+/// pinned nodes.
+#[must_use]
+pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
+    let mut pinned = sorted_nodes(state);
+    let count = pinned.partition_point(|node| state.pins.nodes.contains(&node.id)).min(rows.saturating_sub(2));
+    let (all, rows) = (pinned.split_off(count), rows - count);
+    let first = first_row(state, &all, rows);
+    let mut shown: Vec<_> = all.iter().copied().skip(first).take(rows).collect();
+    let leader = state.view.leader().map(|leader| leader.id);
+    let place = |id: Option<NodeId>| all.iter().position(|node| Some(node.id) == id);
+    if let Some(at) = place(leader)
+        && !(first..first + rows).contains(&at)
+        && rows > 1
+        && let Some(last) = shown.len().checked_sub(1)
+    {
+        let end = if at < first { 0 } else { last };
+        // Put the leader at the opposite end if it would replace the selected node.
+        let end = if shown[end].id == state.selected { last - end } else { end };
+        shown[end] = all[at];
+    }
+    [pinned, shown].concat()
+}
+
+/// Returns the scroll offset that centers the selected node in `rows` rows.
+#[must_use]
+pub fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
+    let place = all.iter().position(|node| node.id == state.selected).unwrap_or(0);
+    place.saturating_sub(rows / 2).min(all.len().saturating_sub(rows))
+}
+
+pub(crate) fn cycle_order(state: &mut State) {
+    state.order = state.order.next();
+    let name = if state.order == NodeOrder::Id { "by id" } else { state.order.name() };
+    toast(state, Tone::Info, format!("nodes {name}"));
+}
+
+pub(crate) fn select_by_digit(state: &mut State, key: Key) {
+    let KeyCode::Char(c) = key.code else { return };
+    let Some(digit) = c.to_digit(10) else { return };
+    let number = if digit == 0 { 10 } else { digit };
+    // Members that have names are selected by their row.
+    let named = state.view.nodes.get(number as usize - 1).filter(|node| node.label.is_some());
+    let id = named.map_or_else(|| NodeId(u64::from(number)), |node| node.id);
+    if state.view.node(id).is_some() {
+        (state.selected, state.selects_leader) = (id, false);
+    } else {
+        toast(state, Tone::Warn, format!("there is no {id}: the cluster has {} nodes", state.view.nodes.len()));
+    }
+}
+
+type CellFormatter = fn(&DrawContext<'_>, &NodeView) -> Vec<Span>;
+
+/// A column of the node table. Columns with the lowest `keep` are dropped first when space is
+/// short.
+struct Column {
+    /// The column's name in `--columns`.
+    name: &'static str,
+    head: &'static str,
+    width: u16,
+    keep: u8,
+    to_right: bool,
+    indent: u16,
+    cell: CellFormatter,
+}
+
+/// Creates a right-aligned numeric column.
+fn number_column(head: &'static str, keep: u8, digits: u16, cell: CellFormatter) -> Column {
+    Column { name: head, head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
+}
+
+/// Creates a left-aligned text column.
+const fn text_column(head: &'static str, width: u16, keep: u8, cell: CellFormatter) -> Column {
+    Column { name: head, head, width, keep, to_right: false, indent: 0, cell }
+}
+
+impl Column {
+    /// Returns the same column with a name in `--columns` that differs from its heading.
+    const fn named(self, name: &'static str) -> Self {
+        Self { name, ..self }
+    }
+}
+
+/// All columns that this cluster can fill.
+fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
+    let nodes = &context.view.nodes;
+    let widest =
+        |value: fn(&NodeView) -> Option<u64>| nodes.iter().filter_map(value).map(layout::digits).max().unwrap_or(1);
+    let index = layout::digits(layout::log_end(context.state));
+    let name = layout::name_width(context.state);
+    // In a joint configuration, each decision needs a majority of both the old and the new voters.
+    let votes = text_column("votes", 6, ALWAYS, |c, n| {
+        vec![c.votes_in(n.id).map_or_else(|| c.unknown(), |word| span(word, c.theme.style(Slot::Info)))]
+    });
+    let group = text_column("side", 8, ALWAYS, |c, n| vec![c.side(n.id).unwrap_or_else(|| c.unknown())]);
+    let mut all: Vec<_> = context.view.members.is_joint().then_some(votes).into_iter().collect();
+    all.extend((context.groups.len() > 1).then_some(group));
+    all.extend([
+        number_column("term", 20, widest(|node| node.term.map(|term| term.0)), |c, n| c.value(n, n.term)),
+        text_column("vote", name.max(4), 10, |c, n| c.value(n, n.voted_for)),
+        text_column("follows", name.max(7), 5, |c, n| c.value(n, n.leader.filter(|_| n.is_running()))),
+        number_column("first", 2, index, |c, n| c.value(n, n.first_index)),
+        number_column("log", 19, index, |c, n| {
+            c.value(n, c.by_now(n, n.last.map(|last| last.index), |leader| leader.last.map(|last| last.index)))
+        }),
+        number_column("durable", 4, index, |c, n| c.value(n, n.status().map(|status| status.durable))),
+        number_column("commit", 18, index, |c, n| c.value(n, c.by_now(n, n.commit, |leader| leader.commit))),
+        number_column("applied", 17, index, |c, n| c.value(n, c.by_now(n, n.applied, |leader| leader.commit)))
+            .named("apply"),
+        number_column("sent", 16, 5, |c, n| {
+            c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_out)))
+        }),
+        number_column("received", 15, 5, |c, n| {
+            c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_in)))
+        }),
+        number_column("lag", 14, index.max(3), lag),
+        number_column("match", 8, index, |c, n| c.value(n, c.peer(n).and_then(|peer| peer.match_index))),
+        number_column("next", 7, index, |c, n| c.value(n, c.peer(n).and_then(|peer| peer.next_index))),
+        text_column("progress", 10, 6, progress_cell),
+        text_column("timeout", 8, 13, timer).named("timer"),
+        number_column("in/out per s", 9, 9, message_rates).named("in-out"),
+        number_column("sync p99", 11, 8, sync).named("sync-p99"),
+        text_column("digest", 8, 3, digest),
+        number_column("snapshot", 1, index, |c, n| {
+            c.value(n, n.status().map(|status| status.snapshot).filter(|index| *index > Index::ZERO))
+        }),
+        number_column("epoch", 0, widest(|node| Some(node.status()?.epoch.0)), |c, n| {
+            c.value(n, n.status().map(|status| status.epoch))
+        }),
+        number_column("in memory", 0, 9, |c, n| c.value(n, n.status().map(|status| size(status.log_bytes))))
+            .named("in-memory"),
+    ]);
+    if context.view.is_polled() {
+        all.retain(|column| !STREAMED_ONLY.contains(&column.name));
+        all.extend(polled_columns());
+    }
+    if context.view.session.hosting != Hosting::InProcess {
+        all.push(number_column("age", 11, 5, age_of));
+        all.push(number_column("rtt", 3, 6, |c, n| {
+            let round_trip = n.reach.as_ref().and_then(|reach| reach.round_trip_us).filter(|_| c.is_fresh(n));
+            c.value(n, round_trip.map(duration))
+        }));
+    }
+    all
+}
+
+/// Returns the columns specific to polled members, whose traffic is counted in bytes instead of
+/// messages.
+fn polled_columns() -> [Column; 4] {
+    fn total(node: &NodeView, bytes: fn(&LinkTraffic) -> u64) -> Option<String> {
+        node.vitals.traffic.iter().map(bytes).reduce(u64::saturating_add).map(size)
+    }
+    let reads = text_column("reads", 7, 13, |c, n| match n.vitals.read_probe.as_ref().filter(|_| c.is_fresh(n)) {
+        None => vec![c.unknown()],
+        Some(ReadProbe::Ok) => vec![span("ok", c.theme.style(Slot::Muted))],
+        Some(ReadProbe::Waiting { .. }) => vec![span("waiting", c.theme.style(Slot::Bad))],
+        Some(ReadProbe::Failed { .. }) => vec![span("failed", c.theme.style(Slot::Bad))],
+    });
+    [
+        number_column("sent", 9, 10, |c, n| c.value(n, total(n, |link| link.sent_bytes))),
+        number_column("received", 9, 10, |c, n| c.value(n, total(n, |link| link.received_bytes))),
+        number_column("database", 12, 10, |c, n| c.value(n, n.vitals.database.map(|database| size(database.bytes)))),
+        reads,
+    ]
+}
+
+/// Selects the columns that fit in `room`, and distributes the spare width among them.
+fn fit_columns(context: &DrawContext<'_>, room: u16, is_joined: bool) -> Vec<Column> {
+    let mut all = all_columns(context);
+    let chosen = &context.state.columns;
+    if chosen.is_empty() && is_joined {
+        all.retain(|column| MAIN_COLUMNS.contains(&column.name));
+    } else if chosen.is_empty() && context.state.is_layout_automatic && context.view.pace.is_slow() {
+        // Without the diagram, a demo's table also shows what the cards would.
+        all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.keep == ALWAYS || column.name == "timer");
+    }
+    if !chosen.is_empty() {
+        let place = |column: &Column| chosen.iter().position(|name| name == column.name);
+        all.retain(|column| column.keep == ALWAYS || place(column).is_some());
+        all.sort_by_key(place);
+        // Drop the last chosen columns first when space is short.
+        all.iter_mut().rev().zip(0..).for_each(|(column, keep)| column.keep = keep);
+    }
+    let used = |all: &[Column]| all.iter().map(|column| column.width + 1).fold(0, u16::saturating_add);
+    while used(&all) > room && all.len() > 1 {
+        let least = (0..all.len()).min_by_key(|at| all[*at].keep).unwrap_or(0);
+        all.remove(least);
+    }
+    // Spare width first lengthens the timer bar for legibility, and then widens the other columns.
+    let mut spare = room.saturating_sub(used(&all));
+    if let Some(timer) = all.iter_mut().find(|column| column.name == "timer") {
+        let more = spare.min(18);
+        timer.width += more;
+        spare -= more;
+    }
+    // A left-aligned column needs extra space after a right-aligned one.
+    for at in 1..all.len() {
+        if spare > 0 && !all[at].to_right && all[at - 1].to_right {
+            all[at].indent = 1;
+            all[at].width += 1;
+            spare -= 1;
+        }
+    }
+    let count = u16::try_from(all.len()).unwrap_or(1).max(1);
+    let each = (spare / count).min(3);
+    for column in &mut all {
+        column.width += if column.name == "timer" { 0 } else { each };
+        column.indent += if column.to_right || column.name == "timer" { 0 } else { each };
+    }
+    all
+}
+
+/// Formats the age of the node's last report.
+fn age_of(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    let Some(us) = context.state.age_us(node) else { return vec![context.unknown()] };
+    let slot = if us >= STALE_US { Slot::Warn } else { Slot::Muted };
+    vec![span(age(us), context.theme.style(slot))]
+}
+
+fn lag(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    let follows = context.leader.is_some_and(|leader| leader.id != node.id);
+    let Some(lag) = context.view.lag(node).filter(|_| follows) else { return vec![context.unknown()] };
+    let slot = match lag {
+        0 => Slot::Muted,
+        1..10 if !context.is_fresh(node) => Slot::Muted,
+        1..10 => Slot::Text,
+        _ => Slot::Warn,
+    };
+    vec![span(lag.to_string(), context.theme.style(slot))]
+}
+
+fn progress_cell(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    use crate::raft::event::ProgressMode;
+    let Some(progress) = context.peer(node).and_then(|peer| Some((peer.mode?, peer.snapshot))) else {
+        return vec![context.unknown()];
+    };
+    let (text, slot) = match progress {
+        (ProgressMode::Probe, _) => (String::from("probe"), Slot::Info),
+        (ProgressMode::Replicate, _) => (String::from("replicate"), Slot::Muted),
+        (ProgressMode::Snapshot, Some((done, all))) => (format!("snap {:>3}%", percent(done, all)), Slot::Warn),
+        (ProgressMode::Snapshot, None) => (String::from("snapshot"), Slot::Warn),
+    };
+    vec![span(text, context.theme.style(slot))]
+}
+
+/// Formats a follower's election timer as a bar, or a candidate's vote count.
+fn timer(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    timer_spans(context, node, 8)
+}
+
+pub(crate) fn timer_spans(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Span> {
+    let theme = context.theme;
+    let Some(status) = node.status().filter(|_| context.is_fresh(node)) else { return vec![context.unknown()] };
+    if let Some((done, all)) = status.receiving {
+        return vec![span(format!("snap {:>2}%", percent(done, all)), theme.style(Slot::Info))];
+    }
+    match status.role {
+        Role::Candidate | Role::PreCandidate => {
+            // In a joint configuration, show the voter set that is furthest from a majority.
+            let voters = context.view.members.weakest(|voter| status.votes.contains(&voter));
+            let votes = voters.iter().filter(|voter| status.votes.contains(voter)).count();
+            let (have, needed) = (counted(votes, "vote", "votes"), voters.len() / 2 + 1);
+            let long = if status.role == Role::Candidate {
+                format!("{have}, needs {needed}")
+            } else {
+                format!("{votes} yes, needs {needed}")
+            };
+            let forms = [long, format!("{votes} of {needed} votes")];
+            let text = forms.into_iter().find(|form| width(form) <= columns).unwrap_or(have);
+            vec![span(text, theme.style(Slot::Candidate))]
+        }
+        Role::Leader => Vec::new(),
+        Role::Follower => election_timer(context, status, columns),
+    }
+}
+
+/// Returns a bar that shows the elapsed part of the election timeout.
+fn election_timer(context: &DrawContext<'_>, status: &Status, columns: u16) -> Vec<Span> {
+    let theme = context.theme;
+    let times = format!(" {}/{}ms", status.election_elapsed * 10, status.election_timeout * 10);
+    let with_times = columns >= 8 + 12 && !context.view.pace.is_slow();
+    let bar = if with_times { columns - 12 } else { columns };
+    let timeout = status.election_timeout.max(1);
+    let elapsed = status.election_elapsed.min(timeout);
+    let full = usize::try_from(elapsed * u64::from(bar) / timeout).unwrap_or(0);
+    let slot = if elapsed * 4 >= timeout * 3 { Slot::TimerUrgent } else { Slot::TimerElapsed };
+    let mut spans = vec![
+        span(context.glyphs.bar_full.repeat(full), theme.style(slot)),
+        span(context.glyphs.bar_rest.repeat(usize::from(bar) - full), theme.style(Slot::TimerRest)),
+    ];
+    if with_times {
+        spans.push(span(times, theme.style(Slot::Muted)));
+    }
+    spans
+}
+
+fn message_rates(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    let metrics = node.own.as_ref().map(|own| &own.metrics).filter(|_| context.is_fresh(node));
+    let rates = |metrics: &Metrics| format!("{}/{}", rate(metrics.in_per_second), rate(metrics.out_per_second));
+    context.value(node, metrics.map(rates))
+}
+
+fn sync(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    let p99_us = node.vitals.sync.p99_us.filter(|_| node.is_running());
+    context.value(node, p99_us.map(duration))
+}
+
+fn digest(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
+    let state = |node: &NodeView| node.status().map(|status| (status.applied, status.digest));
+    let Some((applied, digest)) = state(node).filter(|(applied, _)| *applied > Index::ZERO) else {
+        return vec![context.unknown()];
+    };
+    let differs = |other: &NodeView| state(other).is_some_and(|(at, found)| at == applied && found != digest);
+    let differs = node.is_running() && context.view.nodes.iter().filter(|other| other.is_running()).any(differs);
+    let slot = if differs { Slot::Violation } else { Slot::Muted };
+    vec![span(digest.to_string(), context.theme.style(slot))]
+}
+
+pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let context = DrawContext::new(state, theme);
+    let areas = layout::areas(state.width, state.height, state);
+    let all = sorted_nodes(state);
+    let count = all.len();
+    let rows = usize::from(layout::inner(area, areas.boxed).height.saturating_sub(1)).max(1);
+    let first = first_row(state, &all, rows);
+    let muted = theme.style(Slot::Muted);
+    let filter = &state.filters.nodes;
+    let mut shown = if !filter.is_empty() {
+        format!("/{}  {count} of {}", sanitize(filter), state.view.nodes.len())
+    } else if rows < count {
+        format!("{}{}{} of {count}", first + 1, context.glyphs.range, (first + rows).min(count))
+    } else {
+        String::from(if areas.is_joined { "" } else { "1-9 select  Enter details" })
+    };
+    if state.order != NodeOrder::Id {
+        shown = format!("{}  {shown}", state.order.name());
+    }
+    if !state.pins.nodes.is_empty() {
+        shown = format!("pinned {}  {shown}", crate::raft::format_node_ids(&state.pins.nodes));
+    }
+    let mut note = vec![span(shown, muted)];
+    let (title, whole) =
+        if areas.is_joined { ("Nodes and their logs", area.union(areas.log)) } else { ("Nodes", area) };
+    if areas.is_joined {
+        note.extend((!note[0].0.is_empty()).then(|| span("   ", muted)));
+        note.extend(log::legend(state, theme, whole.width.saturating_sub(width(title) + spans_width(&note) + 8)));
+    }
+    let focused = state.focus == Pane::Nodes || (areas.is_joined && state.focus == Pane::Log);
+    draw_frame(state, theme, whole, buf, &PaneFrame { title, note: &note, focused, boxed: areas.boxed });
+    let inner = areas.inner(area);
+
+    let short = inner.width < 78 && !areas.is_joined;
+    let role_width = if short { 11 } else { 15 };
+    let label = 2 + layout::name_width(state) + 1 + role_width;
+    let columns = fit_columns(&context, inner.width.saturating_sub(label + 1), areas.is_joined);
+    // The selection continues over the gap between the table and the log.
+    let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined), ..inner };
+    let mut pen = LineWriter::new(buf, inner, 0, state);
+    let heading = theme.style(Slot::Heading);
+    pen.skip(2).field(&[span("#", heading)], layout::name_width(state), false).skip(1);
+    pen.field(&[span("role", heading)], role_width, false);
+    for column in &columns {
+        pen.skip(1 + column.indent);
+        pen.field(&[span(column.head, heading)], column.width - column.indent, column.to_right);
+    }
+    for (row, node) in visible_nodes(state, rows).into_iter().enumerate() {
+        let y = u16::try_from(row + 1).unwrap_or(u16::MAX);
+        draw_row(&context, node, &columns, role_width, short, inner, y, buf);
+    }
+}
+
+#[expect(clippy::too_many_arguments, reason = "a row is drawn at one place, with all that the table knows")]
+fn draw_row(
+    context: &DrawContext<'_>,
+    node: &NodeView,
+    columns: &[Column],
+    role_width: u16,
+    short: bool,
+    inner: Rect,
+    y: u16,
+    buf: &mut Buffer,
+) {
+    let theme = context.theme;
+    let selected = context.state.selected == node.id;
+    if selected && y < inner.height {
+        buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }.intersection(buf.area), theme.style(Slot::Selection));
+    }
+    let mark = if selected { context.glyphs.mark } else { " " };
+    let (role, style) = context.role(node, short);
+    let mut pen = LineWriter::new(buf, inner, y, context.state);
+    pen.field(&[span(mark, theme.style(Slot::Key))], 2, false);
+    pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state), false).skip(1);
+    pen.field(&[span(truncate(&role, role_width, context.glyphs).into_owned(), style)], role_width, false);
+    // Why it halted says more than the numbers that it had; they are in its detail.
+    if let RunState::Halted { why } = &node.run_state {
+        pen.skip(1).put(&sanitize(why), theme.style(Slot::Bad));
+        return;
+    }
+    for column in columns {
+        pen.skip(1 + column.indent);
+        let columns = column.width - column.indent;
+        if column.name == "timer" {
+            pen.field(&timer_spans(context, node, columns), columns, false);
+        } else {
+            pen.field(&(column.cell)(context, node), columns, column.to_right);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The notice line above the key hints, which shows a toast, or else current problems and a tip.
+
+use ratatui::buffer::Buffer;
+
+use super::health;
+use super::presentation::active_show;
+use crate::insight;
+use crate::model::{ClusterView, RunState};
+use crate::tui::action::BrowseAction;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::Areas;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::status_line::{self, status_item};
+use crate::tui::widgets::text::{span, tone_style};
+use crate::tui::widgets::writer::LineWriter;
+
+pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    let mut pen = LineWriter::new(buf, areas.notice, 0, state);
+    pen.skip(1);
+    if let Some(toast) = &state.toast {
+        pen.put(&toast.text, tone_style(theme, toast.tone));
+    } else if active_show(state).is_some() {
+        // A presentation shows its own text instead of notices.
+    } else if let Some(asked) = state.asked.last().filter(|_| areas.events.is_empty()) {
+        pen.put(&format!("waiting: {} {}", asked.line, Glyphs::of(state.ascii).ellipsis), theme.style(Slot::Info));
+    } else if areas.verdict.is_empty() {
+        let view = &*insight::as_running(&state.view);
+        let mut all = health::problems(state, view, theme);
+        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.capabilities.is_own {
+            let is_first =
+                all.is_empty() && !view.is_polled() && view.past.faults.is_empty() && view.clients.applied == 0;
+            all.extend(tip(state, view).map(|tip| status_item(7, vec![span(tip, theme.style(Slot::Info))])));
+            let tour = format!("New here? {} starts a tour.", state.keymap.key_of(BrowseAction::Tour));
+            all.extend(is_first.then(|| status_item(1, vec![span(tour, theme.style(Slot::Muted))])));
+        }
+        all.extend(
+            engine_notices(state).into_iter().map(|(text, slot)| status_item(5, vec![span(text, theme.style(slot))])),
+        );
+        status_line::write(&mut pen, all);
+    } else {
+        for (text, slot) in engine_notices(state) {
+            pen.put(&text, theme.style(slot)).skip(2);
+        }
+    }
+}
+
+/// Returns the state of the cluster's other groups, and the engine's warnings.
+fn engine_notices(state: &State) -> Vec<(String, Slot)> {
+    let groups = state.groups.as_ref().map(|groups| {
+        let is_well = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
+        let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
+        (
+            format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)),
+            if is_well { Slot::Muted } else { Slot::Warn },
+        )
+    });
+    groups.into_iter().chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Warn))).collect()
+}
+
+/// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried
+/// everything.
+fn tip(state: &State, view: &ClusterView) -> Option<String> {
+    let key = |action| state.keymap.key_of(action);
+    if state.view.stopped {
+        return Some(format!("The clock is paused. Press {} to resume.", key(BrowseAction::Clock)));
+    }
+    let leader = view.leader().filter(|_| insight::verdict(view).is_good())?;
+    let crashed = view.nodes.iter().find(|node| matches!(node.run_state, RunState::Crashed { .. }));
+    let has_tried = |word: &str| view.past.faults.iter().any(|fault| fault.text.contains(word));
+    Some(if !view.faults.is_empty() {
+        format!("{} heals.", key(BrowseAction::Heal))
+    } else if let Some(node) = crashed {
+        format!("Try: {} restarts {}.", state.keys_for(node.id, BrowseAction::Restart), node.id)
+    } else if view.past.faults.is_empty() {
+        format!("Try: {} crashes the leader.", state.keys_for(leader.id, BrowseAction::Crash))
+    } else if view.clients.applied == 0 {
+        format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))
+    } else if !has_tried("partition") {
+        format!("Try: {}, P and Enter cut the leader off from the majority.", key(BrowseAction::Partition))
+    } else if view.load.is_none() && view.clients.applied < 10 {
+        format!("Try: {} and Enter start a steady load of writes.", key(BrowseAction::Load))
+    } else {
+        return None;
+    })
+}

@@ -1,0 +1,208 @@
+//! The scrollable pop-up that hosts all detail pages, and the detail page of an event.
+
+use std::time::Duration;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::{clients, comparison, diagnosis, entry, forecasts, inspector, links, messages, safety, side};
+use crate::model::Topic;
+use crate::tui::action::OverlayAction;
+use crate::tui::effect::{ClipboardContent, Effect};
+use crate::tui::elements::Detail;
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::filters::matches_filter;
+use crate::tui::layout::centered;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{self, close_and_forward, handle_overlay_action};
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, span, tone_style, wrap};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::text::utc;
+use crate::util::units::{clock, duration};
+
+/// The width of the label column.
+pub(crate) const LABEL_WIDTH: usize = 10;
+
+/// Handles a key that detail pages do not bind. A main-screen key closes the page and then takes
+/// effect.
+pub(crate) fn on_unbound_key(state: &mut State, key: Key) -> Vec<Effect> {
+    if let (InputMode::Detail { of, .. }, KeyCode::Char('y')) = (&state.mode, key.code) {
+        return vec![Effect::Copy(ClipboardContent::Page(*of))];
+    }
+    let scrolled = match key.code {
+        KeyCode::Char('j') => Some(OverlayAction::Down),
+        KeyCode::Char('k') => Some(OverlayAction::Up),
+        KeyCode::Char('q') => Some(OverlayAction::Close),
+        _ => None,
+    };
+    if let Some(action) = scrolled {
+        return handle_overlay_action(state, action);
+    }
+    let shows = |wanted: Detail| matches!(state.mode, InputMode::Detail { of, .. } if of == wanted);
+    let about = if shows(Detail::Links) { links::blocked_link(state) } else { None };
+    let about = about.or_else(|| shows(Detail::Clients).then_some(Topic::Reads));
+    close_and_forward(state, key, about)
+}
+
+pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size: u16) -> Vec<Effect> {
+    const MAX_SCROLL: usize = 200;
+    let InputMode::Detail { of: subject, scroll } = &mut state.mode else { return Vec::new() };
+    match (action, subject) {
+        (OverlayAction::Run, Detail::Why) => {
+            state.mode = InputMode::Browse;
+            if let Some(operation) = diagnosis::remedy(state) {
+                return update::request(state, operation);
+            }
+        }
+        (OverlayAction::Run, Detail::Forecasts(shown)) => {
+            *shown = forecasts::previous_wrong(state.view.as_ref(), *shown);
+            *scroll = 0;
+        }
+        (OverlayAction::Run | OverlayAction::Close, _) => state.mode = InputMode::Browse,
+        _ => *scroll = action.scroll(usize::from(*scroll), page_size.into(), MAX_SCROLL) as u16,
+    }
+    Vec::new()
+}
+
+pub(crate) type Line = Vec<Span>;
+
+/// Returns the preferred width of a page.
+const fn preferred_width(of: Detail) -> u16 {
+    match of {
+        Detail::Safety | Detail::Links | Detail::Clients | Detail::Messages => safety::WIDTH,
+        Detail::Forecasts(_) => forecasts::WIDTH,
+        Detail::Comparison => 140,
+        Detail::Node | Detail::Entry(_) | Detail::Event(_) | Detail::Why | Detail::Faults => 76,
+    }
+}
+
+/// Returns a page as plain text.
+pub(crate) fn plain_text(state: &State, of: Detail, theme: &Theme) -> String {
+    let lines = filter_lines(state, of, theme, contents(state, of, theme, preferred_width(of)).1);
+    lines.iter().map(line_text).collect::<Vec<_>>().join("\n").trim_end().to_owned()
+}
+
+fn line_text(line: &Line) -> String {
+    line.iter().map(|span| &*span.0).collect::<String>().trim_end().to_owned()
+}
+
+/// Keeps the rows that match the search, and the heading of a table.
+fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> Vec<Line> {
+    let words = state.searched();
+    if words.is_empty() || lines.is_empty() {
+        return lines;
+    }
+    let heading = usize::from(matches!(of, Detail::Links | Detail::Messages));
+    let below = lines.split_off(heading);
+    // A line without a label continues the previous row.
+    let rows = below.chunk_by(|_, next| line_text(next).starts_with(&label("")));
+    let found = rows.filter(|row| matches_filter(words, &row.iter().map(line_text).collect::<String>()));
+    lines.extend(found.flatten().cloned());
+    if lines.len() == heading {
+        lines.push(vec![span("no matching rows", theme.style(Slot::Muted))]);
+    }
+    lines
+}
+
+/// Draws a detail page as a pop-up.
+pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let columns = preferred_width(of).min(area.width);
+    let (title, lines) = contents(state, of, theme, columns);
+    let lines = filter_lines(state, of, theme, lines);
+    let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
+    let place = centered(area, columns, rows);
+    clear(theme, place, buf);
+    let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(place.height.saturating_sub(2)));
+    let note = if below > 0 { format!("{below} more: PgDn  Esc closes") } else { String::from("Esc closes") };
+    let note = [span(note, theme.style(Slot::Muted))];
+    let frame = PaneFrame { title: &title, note: &note, focused: true, boxed: true };
+    let inner = draw_frame(state, theme, place, buf, &frame);
+    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let most = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_sub(room.height);
+    write(state, &lines, scroll.min(most), room, buf);
+}
+
+/// Returns the title and lines of a page.
+fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, Vec<Line>) {
+    let context = DrawContext::new(state, theme);
+    let text_width = columns.saturating_sub(4);
+    match of {
+        Detail::Node => match state.selected_node() {
+            Some(node) => {
+                let mut lines = inspector::node_lines(&context, node, text_width);
+                lines.extend(inspector::peer_lines(&context, node));
+                lines.extend(inspector::cluster_lines(&context));
+                let rest = |own| inspector::report_lines(&context, node, own, text_width);
+                lines.extend(node.own.as_deref().map(rest).unwrap_or_default());
+                (format!("Node {}", node.id), lines)
+            }
+            None => (String::from("Node"), Vec::new()),
+        },
+        Detail::Entry(_) | Detail::Clients | Detail::Forecasts(_) if state.view.is_polled() => {
+            let why = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
+            let lines = wrap(why, text_width).into_iter();
+            (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
+        }
+        Detail::Why => (String::from("Why"), diagnosis::lines(state, theme, text_width)),
+        Detail::Forecasts(shown) => (String::from("Forecasts"), forecasts::lines(state, theme, text_width, shown)),
+        Detail::Safety => (String::from("Safety"), safety::lines(state, theme, text_width)),
+        Detail::Entry(index) => (format!("Entry {index}"), entry::lines(state, theme, index, text_width)),
+        Detail::Comparison => {
+            (String::from("Since the branch point"), comparison::lines(&state.comparison, theme, text_width))
+        }
+        Detail::Faults => (String::from("Faults"), side::fault_lines(state, theme, u16::MAX)),
+        Detail::Clients => (String::from("Clients"), clients::lines(state, theme, text_width)),
+        Detail::Messages => (String::from("Messages"), messages::lines(state, theme, text_width)),
+        Detail::Links => (String::from("Links"), links::lines(state, theme, text_width)),
+        Detail::Event(serial) => (String::from("Event"), event_lines(state, theme, serial, text_width)),
+    }
+}
+
+pub(crate) fn write(state: &State, lines: &[Line], scroll: u16, area: Rect, buf: &mut Buffer) {
+    for (row, line) in lines.iter().skip(usize::from(scroll)).take(usize::from(area.height)).enumerate() {
+        LineWriter::new(buf, area, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
+    }
+}
+
+fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<Line> {
+    let muted = theme.style(Slot::Muted);
+    let Some(line) = state.events.line(serial) else {
+        return vec![vec![span("this event has been discarded", muted)]];
+    };
+    let mut lines: Vec<Line> =
+        wrap(&line.text, columns).into_iter().map(|text| vec![span(text, tone_style(theme, line.tone))]).collect();
+    lines.push(Vec::new());
+    let text = theme.style(Slot::Text);
+    if line.earlier {
+        let when = format!("{} before attaching, from the node's journal", duration(line.at_us));
+        lines.push(vec![span(label("when"), muted), span(when, text)]);
+    } else {
+        lines.push(vec![span(label("when"), muted), span(clock(line.at_us), text)]);
+    }
+    if let Some(unix_us) = line.unix_us {
+        lines.push(vec![span(label("UTC"), muted), span(utc(Duration::from_micros(unix_us)), text)]);
+    }
+    if let Some(node) = line.node {
+        lines.push(vec![span(label("where"), muted), span(node.to_string(), theme.style(Slot::Text))]);
+    }
+    if let Some(cause) = &line.cause {
+        lines.push(vec![span(label("because"), muted), span(cause.clone(), theme.style(Slot::Text))]);
+    }
+    lines
+}
+
+pub(crate) fn label(word: &str) -> String {
+    format!("{word:<LABEL_WIDTH$}")
+}
+
+/// Formats a label and a value, wrapping the value as needed.
+pub(crate) fn labeled(word: &str, value: &str, slot: Slot, theme: &Theme, columns: u16) -> Vec<Line> {
+    let muted = theme.style(Slot::Muted);
+    let parts = wrap(value, columns.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate();
+    parts
+        .map(|(at, part)| vec![span(label(if at == 0 { word } else { "" }), muted), span(part, theme.style(slot))])
+        .collect()
+}

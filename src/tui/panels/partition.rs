@@ -1,0 +1,451 @@
+//! The partition editor, which assigns nodes to groups and shows which groups keep a majority.
+//!
+//! The cluster is unchanged until the draft is applied.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::{Position, Rect};
+
+use crate::insight;
+use crate::model::{ClusterView, ExpectedWrites, Operation};
+use crate::raft::NodeId;
+use crate::tui::action::PartitionAction;
+use crate::tui::effect::Effect;
+use crate::tui::elements::Tone;
+use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{request_typed, toast};
+use crate::tui::widgets::context::DrawContext;
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{sanitize, span};
+use crate::tui::widgets::writer::LineWriter;
+use crate::tui::{command, layout};
+
+/// The number of groups, which are named a to f.
+pub const GROUPS: usize = 6;
+
+const LETTERS: [&str; GROUPS] = ["A", "B", "C", "D", "E", "F"];
+
+/// The side of a partition to which a node is assigned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Side {
+    /// The group with this zero-based index.
+    Group(usize),
+    /// Cut off from all other nodes.
+    Alone,
+}
+
+/// A predefined partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preset {
+    /// The leader is in the smaller group, and loses its majority.
+    LeaderInMinority,
+    /// The leader is in the larger group, and keeps its majority.
+    LeaderInMajority,
+    /// The leader is cut off from all other nodes.
+    LeaderAlone,
+    /// Three groups of nearly equal size.
+    ThreeWay,
+}
+
+impl Preset {
+    /// All presets, in the order in which the editor cycles through them.
+    pub const ALL: [Self; 4] = [Self::LeaderInMinority, Self::LeaderInMajority, Self::LeaderAlone, Self::ThreeWay];
+
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::LeaderInMinority => "leader in the minority",
+            Self::LeaderInMajority => "leader in the majority",
+            Self::LeaderAlone => "leader alone",
+            Self::ThreeWay => "three groups",
+        }
+    }
+}
+
+/// The voting strength of one side of a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Strength {
+    pub members: usize,
+    /// The number of members that are running and not quarantined.
+    pub able: usize,
+    /// The size of a majority of the whole cluster.
+    pub quorum: usize,
+    /// Whether the group contains the current leader.
+    pub leads: bool,
+}
+
+impl Strength {
+    /// Returns whether the group can elect a leader and commit.
+    #[must_use]
+    pub const fn has_quorum(self) -> bool {
+        self.able >= self.quorum
+    }
+}
+
+/// A partition that is being edited.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionDraft {
+    /// Each member and its side, sorted by id.
+    pub places: Vec<(NodeId, Side)>,
+    /// The index of the selected node.
+    pub cursor: usize,
+    /// The index of the member that the mouse is dragging.
+    pub dragged: Option<usize>,
+    /// The most recently applied preset.
+    pub preset: Option<Preset>,
+    /// The reason why the draft could not be applied.
+    pub complaint: Option<&'static str>,
+}
+
+impl PartitionDraft {
+    /// Creates a draft of the current partition. Nodes that are connected, even indirectly, share a
+    /// group.
+    #[must_use]
+    pub fn of(view: &ClusterView) -> Self {
+        let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
+        let cut = |from, to| view.is_cut(from, to);
+        let mut group: Vec<Option<usize>> = vec![None; ids.len()];
+        let mut groups = 0;
+        for start in 0..ids.len() {
+            if group[start].is_some() {
+                continue;
+            }
+            let mut open = vec![start];
+            while let Some(at) = open.pop() {
+                if group[at].is_some() {
+                    continue;
+                }
+                group[at] = Some(groups);
+                open.extend((0..ids.len()).filter(|&to| group[to].is_none() && !cut(ids[at], ids[to])));
+            }
+            groups += 1;
+        }
+        let side = |group: Option<usize>| group.filter(|&group| group < GROUPS).map_or(Side::Alone, Side::Group);
+        let places = ids.into_iter().zip(group.into_iter().map(side)).collect();
+        Self { places, cursor: 0, dragged: None, preset: None, complaint: None }
+    }
+
+    /// Puts all nodes into one group.
+    pub fn clear(&mut self) {
+        for (_, side) in &mut self.places {
+            *side = Side::Group(0);
+        }
+        self.preset = None;
+    }
+
+    /// Applies the next preset in the cycle.
+    pub fn next_preset(&mut self, view: &ClusterView) {
+        let next =
+            self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
+        let preset = Preset::ALL[next % Preset::ALL.len()];
+        let leader = view.leader().map(|leader| leader.id).or_else(|| self.places.first().map(|(id, _)| *id));
+        let (small, count) = ((self.places.len().saturating_sub(1)) / 2, self.places.len());
+        let leader_at = self.places.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
+        for (at, (id, side)) in self.places.iter_mut().enumerate() {
+            let leads = Some(*id) == leader;
+            // Neighbors stay together, so that one wall in the diagram divides the groups.
+            let place = (leader_at + count - at - 1) % count;
+            *side = Side::Group(match preset {
+                Preset::LeaderInMinority => usize::from(!leads && place + 1 >= small.max(1)),
+                Preset::LeaderInMajority => usize::from(leads || place >= small),
+                Preset::LeaderAlone => usize::from(!leads),
+                Preset::ThreeWay => at * 3 / count.max(1),
+            });
+        }
+        self.preset = Some(preset);
+    }
+
+    /// Members of a side, by id.
+    #[must_use]
+    pub fn members(&self, wanted: Side) -> Vec<NodeId> {
+        self.places.iter().filter(|(_, side)| *side == wanted).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the non-empty sides and their members. Each isolated node is a side of its own.
+    #[must_use]
+    pub fn sides(&self) -> Vec<(Side, Vec<NodeId>)> {
+        let groups = (0..GROUPS).map(Side::Group).map(|side| (side, self.members(side)));
+        let alone = self.members(Side::Alone).into_iter().map(|id| (Side::Alone, vec![id]));
+        groups.filter(|(_, members)| !members.is_empty()).chain(alone).collect()
+    }
+
+    /// Returns the non-empty groups for a partition operation. Nodes in no group are isolated.
+    #[must_use]
+    pub fn groups(&self) -> Vec<Vec<NodeId>> {
+        (0..GROUPS).map(|group| self.members(Side::Group(group))).filter(|members| !members.is_empty()).collect()
+    }
+
+    /// Returns whether the draft cuts any link.
+    #[must_use]
+    pub fn cuts(&self) -> bool {
+        let first = self.places.first().map(|(_, side)| *side);
+        self.places.iter().any(|(_, side)| (*side == Side::Alone && self.places.len() > 1) || Some(*side) != first)
+    }
+
+    /// Returns the voting strength of `members` when cut off from the other nodes.
+    #[must_use]
+    pub fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
+        let able = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
+        Strength {
+            members: members.len(),
+            able: members.iter().filter(able).count(),
+            quorum: view.quorum(),
+            leads: view.leader().is_some_and(|leader| members.contains(&leader.id)),
+        }
+    }
+}
+
+/// The geometry of the partition editor, shared by drawing and mouse handling.
+#[derive(Clone, Copy, Debug)]
+pub struct EditorLayout {
+    /// The editor's area, including its frame.
+    pub place: Rect,
+    /// The width of a node's selection marker, name and role.
+    pub label: u16,
+    /// The index of the first visible node.
+    pub first: usize,
+    pub rows: usize,
+}
+
+impl EditorLayout {
+    /// The width of a group's column.
+    pub const GROUP: u16 = 4;
+
+    /// Lays out the editor within `body`. `names` is the width of the longest node name.
+    #[must_use]
+    pub fn new(draft: &PartitionDraft, body: Rect, names: u16) -> Self {
+        let count = u16::try_from(draft.places.len()).unwrap_or(u16::MAX);
+        let below = u16::try_from(draft.sides().len()).unwrap_or(0) + 4;
+        // Center the editor as if there were two sides, and let it grow downward, so that rows do
+        // not move under the mouse.
+        let usual = layout::centered(body, 84, count.saturating_add(9));
+        let place = Rect { height: count.saturating_add(below + 3), ..usual }.clamp(body);
+        let rows = usize::from(place.height.saturating_sub(below + 2).max(1)).min(draft.places.len());
+        Self { place, label: 2 + names + 1 + 15, first: (draft.cursor + 1).saturating_sub(rows.max(1)), rows }
+    }
+
+    /// Returns the index of the node at a screen position.
+    #[must_use]
+    pub fn node_at(&self, x: u16, y: u16) -> Option<usize> {
+        let row = usize::from(y.checked_sub(self.place.y + 2)?);
+        (self.place.contains(Position { x, y }) && row < self.rows).then_some(self.first + row)
+    }
+
+    /// Returns the side whose column contains `x`.
+    #[must_use]
+    pub fn side_at(&self, x: u16) -> Option<Side> {
+        match usize::from(x.checked_sub(self.place.x + 1 + self.label)? / Self::GROUP) {
+            group if group < GROUPS => Some(Side::Group(group)),
+            column => (column < GROUPS + 2).then_some(Side::Alone),
+        }
+    }
+}
+
+/// Opens the editor with the cluster's current partition.
+pub(crate) fn open(state: &mut State) {
+    state.mode = InputMode::Partition(PartitionDraft::of(&state.view));
+}
+
+pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key) -> Vec<Effect> {
+    let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
+    let last = draft.places.len().saturating_sub(1);
+    draft.complaint = None;
+    match action {
+        PartitionAction::Up => draft.cursor = draft.cursor.saturating_sub(1),
+        PartitionAction::Down => draft.cursor = if draft.cursor >= last { 0 } else { draft.cursor + 1 },
+        PartitionAction::Left => shift(draft, false),
+        PartitionAction::Right => shift(draft, true),
+        PartitionAction::Digit => {
+            if let KeyCode::Char(c) = key.code
+                && let Some(digit) = c.to_digit(10)
+            {
+                let place = draft.places.iter().position(|(id, _)| id.0 == u64::from(digit));
+                match place {
+                    Some(place) => draft.cursor = place,
+                    None => toast(state, Tone::Warn, format!("there is no n{digit}")),
+                }
+            }
+        }
+        PartitionAction::Group => {
+            if let KeyCode::Char(c) = key.code
+                && let Some(group) = "abcdef".find(c)
+            {
+                assign(draft, Side::Group(group));
+            }
+        }
+        PartitionAction::Alone => assign(draft, Side::Alone),
+        PartitionAction::Preset => draft.next_preset(&state.view),
+        PartitionAction::Clear => draft.clear(),
+        PartitionAction::Cancel => state.mode = InputMode::Browse,
+        PartitionAction::Apply => {
+            if !draft.cuts() {
+                draft.complaint = Some("all nodes are in one group: move some with a to f (Esc H heals)");
+                return Vec::new();
+            }
+            let groups = draft.groups();
+            state.mode = InputMode::Browse;
+            return request_typed(state, Operation::Partition(groups));
+        }
+    }
+    Vec::new()
+}
+
+/// Handles the mouse. A click picks a node, and dragging moves the node to the group under the
+/// pointer.
+pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
+    let (body, names) = (layout::areas(state.width, state.height, state).body, layout::name_width(state));
+    let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
+    let editor = EditorLayout::new(draft, body, names);
+    match mouse.action {
+        MouseAction::Up => return handle_action(state, PartitionAction::Up, Key::plain(KeyCode::Other)),
+        MouseAction::Down => return handle_action(state, PartitionAction::Down, Key::plain(KeyCode::Other)),
+        MouseAction::RightClick => return Vec::new(),
+        MouseAction::Click => draft.dragged = editor.node_at(mouse.column, mouse.row),
+        MouseAction::Drag => {}
+    }
+    let Some(dragged) = draft.dragged else { return Vec::new() };
+    draft.cursor = dragged;
+    if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.places.get_mut(dragged)) {
+        (place.1, draft.preset, draft.complaint) = (side, None, None);
+    }
+    Vec::new()
+}
+
+/// Assigns the selected node to `side`, and selects the next node.
+fn assign(draft: &mut PartitionDraft, side: Side) {
+    let last = draft.places.len().saturating_sub(1);
+    if let Some(at) = draft.places.get_mut(draft.cursor) {
+        at.1 = side;
+    }
+    draft.preset = None;
+    draft.cursor = if draft.cursor >= last { 0 } else { draft.cursor + 1 };
+}
+
+fn shift(draft: &mut PartitionDraft, right: bool) {
+    draft.preset = None;
+    if let Some((_, side)) = draft.places.get_mut(draft.cursor) {
+        *side = match (*side, right) {
+            (Side::Alone, true) | (Side::Group(0), false) => Side::Group(0),
+            (Side::Alone, false) => Side::Group(GROUPS - 1),
+            (Side::Group(group), true) if group + 1 >= GROUPS => Side::Alone,
+            (Side::Group(group), true) => Side::Group(group + 1),
+            (Side::Group(group), false) => Side::Group(group - 1),
+        };
+    }
+}
+
+pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let context = DrawContext::new(state, theme);
+    let EditorLayout { place, label, first, rows } = EditorLayout::new(draft, area, layout::name_width(state));
+    clear(theme, place, buf);
+    let muted = theme.style(Slot::Muted);
+    let note = [span("a draft: nothing changes until Enter", muted)];
+    let frame = PaneFrame { title: "Partition", note: &note, focused: true, boxed: true };
+    let inner = draw_frame(state, theme, place, buf, &frame);
+
+    let heading = theme.style(Slot::Heading);
+    let mut pen = LineWriter::new(buf, inner, 0, state);
+    pen.field(&[span("  node", heading)], label + 1, false);
+    for (group, letter) in LETTERS.iter().enumerate() {
+        pen.field(&[span(*letter, theme.style(Slot::group(group)))], EditorLayout::GROUP, false);
+    }
+    pen.put("alone", heading);
+
+    for (row, (id, side)) in draft.places.iter().enumerate().skip(first).take(rows) {
+        let y = u16::try_from(row - first + 1).unwrap_or(u16::MAX);
+        draw_node(&context, *id, *side, row == draft.cursor, label, inner, y, buf);
+    }
+    let mut y = u16::try_from(rows).unwrap_or(u16::MAX).saturating_add(2);
+    for (side, members) in &draft.sides() {
+        draw_side(&context, *side, members, inner, y, buf);
+        y += 1;
+    }
+    y += 1;
+    let mut pen = LineWriter::new(buf, inner, y, state);
+    if let Some(complaint) = draft.complaint {
+        pen.skip(2).put(complaint, theme.style(Slot::Error));
+    } else if !draft.cuts() {
+        pen.skip(2).put("all nodes are connected", muted);
+    } else {
+        let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
+        let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
+        let expected = forecast.map(|forecast| sanitize(&insight::forecast_in_short(&forecast))).unwrap_or_default();
+        pen.skip(2).put(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
+    }
+    let mut pen = LineWriter::new(buf, inner, y + 1, state);
+    pen.skip(2);
+    if draft.cuts() {
+        pen.put(
+            &format!("$ {}", command::line(state.grammar, &Operation::Partition(draft.groups()))),
+            theme.style(Slot::Input),
+        );
+    }
+    if let Some(preset) = draft.preset {
+        pen.put(&format!("   preset: {}", preset.name()), muted);
+    }
+}
+
+#[expect(clippy::too_many_arguments, reason = "a row is drawn at one place, with all that the editor knows")]
+fn draw_node(
+    context: &DrawContext<'_>,
+    id: NodeId,
+    side: Side,
+    picked: bool,
+    label: u16,
+    inner: Rect,
+    y: u16,
+    buf: &mut Buffer,
+) {
+    let theme = context.theme;
+    if picked && y < inner.height {
+        buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }.intersection(buf.area), theme.style(Slot::Selection));
+    }
+    let role = context.view.node(id).map(|node| context.role(node, false));
+    let (role, style) = role.unwrap_or_else(|| (String::from("?"), theme.style(Slot::Unknown)));
+    let mut pen = LineWriter::new(buf, inner, y, context.state);
+    let start = pen.column();
+    pen.field(&[span(if picked { context.glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
+    pen.field(&[span(id.to_string(), style)], layout::name_width(context.state), false).skip(1);
+    pen.field(&[span(role, style)], 15, false);
+    pen.to(start + label + 1);
+    for (group, letter) in LETTERS.iter().enumerate() {
+        let here = side == Side::Group(group);
+        let spans = if here {
+            span(*letter, theme.style(Slot::group(group)))
+        } else {
+            span(context.glyphs.dot, theme.style(Slot::EntryMissing))
+        };
+        pen.field(&[spans], EditorLayout::GROUP, false);
+    }
+    let alone = if side == Side::Alone {
+        span("0", theme.style(Slot::Warn))
+    } else {
+        span(context.glyphs.dot, theme.style(Slot::EntryMissing))
+    };
+    pen.spans(&[alone]);
+}
+
+fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: Rect, y: u16, buf: &mut Buffer) {
+    let theme = context.theme;
+    let strength = PartitionDraft::strength(members, context.view);
+    let (name, style) = match side {
+        Side::Group(group) => (LETTERS[group], theme.style(Slot::group(group))),
+        Side::Alone => ("alone", theme.style(Slot::Warn)),
+    };
+    let (word, slot) = if strength.has_quorum() { ("majority", Slot::Ok) } else { ("no majority", Slot::Bad) };
+    let then = match (strength.has_quorum(), strength.leads) {
+        (true, true) => "keeps its leader, can commit",
+        (true, false) => "elects a leader",
+        (false, true) => "its leader must step down",
+        (false, false) => "cannot elect or commit",
+    };
+    let names: Vec<String> = members.iter().map(ToString::to_string).collect();
+    let mut pen = LineWriter::new(buf, inner, y, context.state);
+    pen.skip(2).field(&[span(name, style)], 6, false);
+    let columns = (inner.width / 4).clamp(10, 24);
+    pen.field(&[span(names.join(" "), theme.style(Slot::Text))], columns, false).skip(1);
+
+    pen.field(&[span(word, theme.style(slot))], 14, false).skip(1);
+    pen.put(then, theme.style(Slot::Muted));
+}

@@ -1,0 +1,266 @@
+//! Presentation mode, which shows scenes with large text and the cluster diagram.
+//!
+//! Scenes advance only while they are on screen. The layout stays fixed between steps.
+
+use std::sync::Arc;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::{diagram, log};
+use crate::drill::scene::{Scene, Show};
+use crate::model::{Hosting, Operation, OperationId};
+use crate::tui::action::{BrowseAction, StageAction};
+use crate::tui::effect::Effect;
+use crate::tui::elements::Tone;
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::{self, Areas};
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{browse, request, send, toast, warn};
+use crate::tui::widgets::big_text::{self, PixelSize};
+use crate::tui::widgets::text::{span, spans_width, wrap};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::or_dash;
+
+/// The minimum height for the larger headline.
+const TALL: u16 = 36;
+/// The minimum diagram height at which messages are easy to follow.
+const MIN_DIAGRAM_HEIGHT: u16 = 14;
+/// The minimum height of the narration.
+const NARRATION_HEIGHT: u16 = 4;
+/// The width of the longest headline in the largest letters.
+const WIDE: u16 = 150;
+
+/// The state of a presentation.
+#[derive(Clone, Debug)]
+pub struct Presentation {
+    pub show: Show,
+    /// Whether the scenes are displayed. They pause while the full dashboard is shown.
+    pub is_active: bool,
+    /// The speaker has selected a node.
+    pub shows_selection: bool,
+    /// The speaker's notes that were last written.
+    pub notes: String,
+}
+
+impl Presentation {
+    /// Starts at the first scene. Returns `None` if there are no scenes.
+    #[must_use]
+    pub fn begin(scenes: Vec<Scene>) -> Option<Self> {
+        let show = (!scenes.is_empty()).then(|| Show::begin(Arc::new(scenes)))?;
+        Some(Self { show, is_active: true, shows_selection: false, notes: String::new() })
+    }
+}
+
+/// Returns the running presentation, if it is on screen.
+#[must_use]
+pub fn active_show(state: &State) -> Option<&Show> {
+    state.stage.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
+}
+
+/// Resumes the presentation where it was left.
+pub(crate) fn open(state: &mut State) -> Vec<Effect> {
+    if state.view.session.hosting == Hosting::Attached {
+        return warn(state, "scenes need their own cluster: run raft-tui --present");
+    }
+    let Some(stage) = &mut state.stage else {
+        return warn(state, "to show scenes, run raft-tui --present");
+    };
+    stage.is_active = true;
+    state.picture = true;
+    step(state)
+}
+
+pub(crate) fn handle_action(state: &mut State, action: StageAction, key: Key) -> Vec<Effect> {
+    let view = state.view.clone();
+    let Some(stage) = &mut state.stage else { return Vec::new() };
+    match action {
+        StageAction::Next => {
+            stage.shows_selection = false;
+            if let Err(why) = stage.show.next(&view) {
+                toast(state, Tone::Warn, why);
+            }
+        }
+        StageAction::Back => stage.show.back(),
+        StageAction::Hold if view.stopped => return request(state, Operation::Resume),
+        StageAction::Hold => return request(state, Operation::Stop),
+        StageAction::Leave => {
+            stage.is_active = false;
+            toast(state, Tone::Info, String::from("F5 resumes the scenes"));
+        }
+        StageAction::Guess => {
+            let KeyCode::Char(digit) = key.code else { return Vec::new() };
+            let said = digit.to_digit(10).map_or(usize::MAX, |digit| digit as usize);
+            if !stage.show.asks() {
+                stage.shows_selection = true;
+                return browse::handle_action(state, BrowseAction::Digit, key);
+            }
+            if stage.show.choices(&view).iter().any(|(number, _)| *number == said) {
+                stage.show.guess(said);
+            }
+        }
+    }
+    step(state)
+}
+
+/// Sends the scene's next operation, if any, and updates the speaker's notes.
+pub(crate) fn step(state: &mut State) -> Vec<Effect> {
+    let (view, grammar) = (state.view.clone(), state.grammar);
+    let Some(stage) = state.stage.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };
+    let was_ready = stage.show.is_ready();
+    let next = stage.show.observe(&view, grammar);
+    state.dirty |= next.is_some() || was_ready != stage.show.is_ready();
+    let mut effects = Vec::new();
+    let notes = stage.show.notes(&view);
+    if notes != stage.notes {
+        stage.notes.clone_from(&notes);
+        effects.push(Effect::Notes(notes));
+    }
+    if let Some(operation) = next {
+        stage.show.sent(state.next_id);
+        effects.extend(send(state, operation));
+    }
+    effects
+}
+
+/// Passes an answer to the show. Returns whether the show had sent the operation.
+pub(crate) fn on_answer(state: &mut State, id: OperationId, answer: &crate::model::Answer) -> bool {
+    state.stage.as_mut().is_some_and(|stage| stage.show.answered(id, answer, state.grammar))
+}
+
+pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let is_tall = area.height >= TALL;
+    let dots = if is_tall { largest_pixels(state) } else { PixelSize::of(state.ascii) };
+    let mut below = area;
+    let mut take = |rows: u16| {
+        let rows = rows.min(below.height);
+        let taken = Rect { height: rows, ..below };
+        below = Rect { y: below.y + rows, height: below.height - rows, ..below };
+        taken
+    };
+    draw_title(state, show, theme, take(1), buf);
+    take(u16::from(is_tall));
+    // On a small screen, a scene that shows logs has no space for the headline.
+    if is_tall || show.scenes.get(show.scene).is_none_or(|scene| !scene.shows_logs) {
+        draw_headline(state, theme, take(dots.rows()), dots, buf);
+    }
+    take(u16::from(is_tall));
+    let words = narration(state, show, area.width.saturating_sub(4).min(110));
+    let place = take(NARRATION_HEIGHT.max(words.len() as u16));
+    for (row, (line, slot)) in (0..).zip(&words) {
+        LineWriter::new(buf, place, row, state).skip(2).put(line, theme.style(*slot));
+    }
+    let left = below.height;
+    let logs = log_rows(state, show, left);
+    let areas = Areas {
+        picture: Rect { height: left - logs, ..below },
+        log: Rect { y: below.y + left - logs, height: logs, ..below },
+        nodes: Rect::ZERO,
+        is_joined: false,
+        ..layout::areas(state.width, state.height, state)
+    };
+    diagram::draw(state, theme, &areas, buf);
+    log::draw(state, theme, &areas, buf);
+}
+
+/// Returns how many of the `left` rows the logs get. The diagram has the others.
+fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
+    let frame = 1 + u16::from(layout::areas(state.width, state.height, state).boxed);
+    let rows = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
+    let is_about_logs = show.scenes.get(show.scene).is_some_and(|scene| scene.shows_logs);
+    if is_about_logs || left.saturating_sub(rows) > MIN_DIAGRAM_HEIGHT {
+        rows.min(left.saturating_sub(frame + 2))
+    } else {
+        0
+    }
+}
+
+/// Returns the largest letters in which a headline fits the width of the screen.
+pub(crate) const fn largest_pixels(state: &State) -> PixelSize {
+    if state.width >= WIDE && !state.ascii { PixelSize::Double } else { PixelSize::of(state.ascii) }
+}
+
+fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Buffer) {
+    let bar = theme.style(Slot::Bar);
+    buf.set_style(row, bar);
+    let scene = show.scenes.get(show.scene);
+    let title = scene.map_or("", |scene| scene.title.as_str());
+    let paper = scene.and_then(|scene| scene.paper.as_deref()).map(|paper| format!("  {paper}")).unwrap_or_default();
+    let mut pen = LineWriter::new(buf, row, 0, state);
+    pen.skip(1).put(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
+    pen.put(title, bar.patch(theme.style(Slot::Title))).put(&paper, bar);
+    let mut right = Vec::new();
+    if show.score.1 > 0 {
+        right.push(span(format!("guesses {} of {}   ", show.score.0, show.score.1), bar));
+    }
+    if state.view.stopped {
+        right.extend([span(" PAUSED ", bar.patch(theme.style(Slot::Stopped))), span("  ", bar)]);
+    }
+    right.push(span(if show.is_ready() { "PgDn: next" } else { "wait " }, bar));
+    let column = row.right().saturating_sub(spans_width(&right) + 1);
+    pen.to(column).spans(&right);
+}
+
+/// Draws the leader and the term in large letters.
+pub(crate) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: PixelSize, buf: &mut Buffer) {
+    let leaders = state.view.self_declared_leaders();
+    let (text, slot) = match leaders[..] {
+        [_, _, ..] => (format!("{} leaders", leaders.len()), Slot::Bad),
+        [leader] => (format!("{} leads  term {}", leader.id, or_dash(leader.term)), Slot::Leader),
+        [] => (String::from("No leader"), Slot::Bad),
+    };
+    for (row, line) in (0..).zip(big_text::rows(&text, dots)) {
+        LineWriter::new(buf, area, row, state).skip(2).put(&line, theme.style(slot));
+    }
+}
+
+/// Returns the step's narration, its result, and any question for the audience.
+fn narration(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
+    let view = &state.view;
+    let (say, then) = show.sentences(view);
+    let mut lines = Vec::new();
+    let mut add = |text: &str, slot: Slot| lines.extend(wrap(text, columns).into_iter().map(|line| (line, slot)));
+    match show.question(view).filter(|_| show.asks()) {
+        Some(question) => {
+            add(&question, Slot::Title);
+            let choices = show.choices(view);
+            let choices: Vec<String> = choices.iter().map(|(number, what)| format!("{number} {what}")).collect();
+            add(&choices.join("   "), Slot::Key);
+            if let Some(said) = guess_text(show, state) {
+                add(&format!("You say: {said}"), Slot::Text);
+            }
+        }
+        None => add(&say, Slot::Title),
+    }
+    if let Some(then) = then {
+        add(&then, Slot::Text);
+    }
+    if let Some((text, slot)) = verdict(show, state) {
+        add(&text, slot);
+    }
+    if let Some(trouble) = &show.trouble {
+        add(trouble, Slot::Bad);
+    }
+    lines
+}
+
+fn choice(show: &Show, state: &State, number: usize) -> Option<String> {
+    show.choices(&state.view).into_iter().find(|(known, _)| *known == number).map(|(_, what)| what)
+}
+
+fn guess_text(show: &Show, state: &State) -> Option<String> {
+    choice(show, state, show.guess.said?)
+}
+
+/// Returns the audience's guess, and the right answer if the guess was wrong.
+fn verdict(show: &Show, state: &State) -> Option<(String, Slot)> {
+    let (said, right) = (guess_text(show, state)?, choice(show, state, show.guess.right?)?);
+    let glyphs = Glyphs::of(state.ascii);
+    Some(if said == right {
+        (format!("{} You said {said}.", glyphs.good), Slot::Ok)
+    } else {
+        (format!("{} You said {said}. The answer is {right}.", glyphs.bad), Slot::Warn)
+    })
+}

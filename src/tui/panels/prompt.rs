@@ -1,0 +1,517 @@
+//! The prompt on the last line, with history, Tab completion and a forecast for the typed command.
+
+use std::borrow::Cow;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use tui_input::{Input, InputRequest};
+
+use super::search::FilteredList;
+use crate::model::grammar::Grammar;
+use crate::model::{ClusterView, NodeView};
+use crate::raft::MessageKind;
+use crate::tui::action::{BrowseAction, PromptAction};
+use crate::tui::effect::Effect;
+use crate::tui::elements::{Pane, Tone};
+use crate::tui::event::{Key, KeyCode};
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{request_typed, toast};
+use crate::tui::widgets::frame::clear;
+use crate::tui::widgets::text::{sanitize, width};
+use crate::tui::widgets::writer::{LineWriter, draw_input};
+use crate::util::text::is_safe;
+
+/// The maximum number of lines in each prompt history.
+pub const MAX_HISTORY: usize = 200;
+
+/// The load rate used when the prompt is left empty, in commands per second.
+pub const DEFAULT_LOAD_RATE: &str = "20";
+
+/// The maximum line length, which fits an escaped value of 64 KiB.
+const MAX_LINE_LEN: usize = 200_000;
+/// Pasting more than this many bytes shows a warning.
+const LONG_PASTE: usize = 1024;
+
+/// The purpose of a prompt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PromptKind {
+    /// A command for the state machine.
+    Submit,
+    /// A key to read.
+    Read,
+    /// A load rate in commands per second.
+    Load,
+    Command,
+    /// A filter for the focused pane.
+    Filter,
+}
+
+impl PromptKind {
+    /// All prompt kinds. Each has its own history.
+    pub const ALL: [Self; 5] = [Self::Submit, Self::Read, Self::Load, Self::Command, Self::Filter];
+
+    /// Returns the label shown before the input.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Submit => "submit",
+            Self::Read => "read",
+            Self::Load => "load, writes per second",
+            Self::Command => ":",
+            Self::Filter => "filter",
+        }
+    }
+
+    /// Returns example input, shown while the line is empty.
+    #[must_use]
+    pub fn placeholder(self, grammar: Grammar) -> Cow<'static, str> {
+        match self {
+            Self::Submit => grammar.commands().command_examples().join(" | ").into(),
+            Self::Read => grammar.commands().query_examples().first().copied().unwrap_or_default().into(),
+            Self::Load => DEFAULT_LOAD_RATE.into(),
+            Self::Command => "crash leader | partition 1,2/3,4,5 | delay n3>n5 80ms | loss n2 20% | heal".into(),
+            Self::Filter => "words: n3 votes | follower down".into(),
+        }
+    }
+
+    /// Returns the index of this kind's history.
+    #[must_use]
+    pub const fn slot(self) -> usize {
+        match self {
+            Self::Submit => 0,
+            Self::Read => 1,
+            Self::Load => 2,
+            Self::Command => 3,
+            Self::Filter => 4,
+        }
+    }
+}
+
+/// The state of the open prompt.
+#[derive(Clone, Debug)]
+pub struct Prompt {
+    pub kind: PromptKind,
+    pub input: tui_input::Input,
+    /// The recalled history entry, counted from the newest, or `None` for newly typed text.
+    pub recalled: Option<usize>,
+    /// The typed text, saved while the user browses the history.
+    pub draft: String,
+    /// Why the line could not be run.
+    pub error: Option<String>,
+    /// An invisible character that was typed and dropped. While this is set, the line cannot be
+    /// submitted.
+    pub hidden: Option<char>,
+    /// The current Tab completions. Any other key clears them.
+    pub completions: Option<Completions>,
+}
+
+/// The completions that Tab cycles through.
+#[derive(Clone, Debug)]
+pub struct Completions {
+    pub words: Vec<String>,
+    /// The index of the completion currently inserted in the line.
+    pub selected: usize,
+}
+
+pub(crate) fn open(state: &mut State, kind: PromptKind) {
+    open_with(state, kind, String::new());
+}
+
+/// Opens the prompt for a write. If the selected node is a leader without a majority, the write is
+/// addressed to that node. Otherwise the client would switch to the majority's leader.
+pub(crate) fn open_submit(state: &mut State) {
+    let view = &state.view;
+    let is_cut_off =
+        |node: &&NodeView| node.is_leader() && !view.members.is_majority(|it| view.are_connected(node.id, it));
+    let via = state.selected_node().filter(is_cut_off).map(|node| format!("via {} ", node.id));
+    open_with(state, PromptKind::Submit, via.unwrap_or_default());
+}
+
+/// Opens a prompt that is prefilled with `line`.
+pub(crate) fn open_with(state: &mut State, kind: PromptKind, line: String) {
+    // An earlier message would hide the forecast of the line.
+    state.toast = None;
+    let input = Input::new(line);
+    state.mode = InputMode::Prompt(Prompt {
+        kind,
+        input,
+        recalled: None,
+        draft: String::new(),
+        error: None,
+        hidden: None,
+        completions: None,
+    });
+}
+
+pub(crate) fn handle_action(state: &mut State, action: PromptAction) -> Vec<Effect> {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return Vec::new() };
+    let offered = prompt.completions.take();
+    match action {
+        PromptAction::Complete | PromptAction::CompleteBack => {
+            complete(state, offered, action == PromptAction::Complete);
+            Vec::new()
+        }
+        PromptAction::Cancel => {
+            if prompt.kind == PromptKind::Filter {
+                focused_filter(state).clear();
+            }
+            state.mode = InputMode::Browse;
+            Vec::new()
+        }
+        PromptAction::Older => {
+            recall(prompt, &state.history[prompt.kind.slot()], true);
+            apply_filter(state);
+            Vec::new()
+        }
+        PromptAction::Newer => {
+            recall(prompt, &state.history[prompt.kind.slot()], false);
+            apply_filter(state);
+            Vec::new()
+        }
+        PromptAction::Accept => accept(state),
+    }
+}
+
+/// Completes the word before the cursor, cycling through `offered` if completion is already in
+/// progress.
+fn complete(state: &mut State, offered: Option<Completions>, forward: bool) {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    if !matches!(prompt.kind, PromptKind::Command | PromptKind::Submit | PromptKind::Read) {
+        return;
+    }
+    let (typed, rest) = split_at_cursor(&prompt.input);
+    let (words, before) = match offered {
+        Some(Completions { words, selected }) => (words, Some(selected)),
+        None => (candidates(state.grammar, &state.view, &command_line(prompt.kind, &typed)), None),
+    };
+    let Some(last) = words.len().checked_sub(1) else { return };
+    let selected = if forward {
+        before.map_or(0, |before| (before + 1) % words.len())
+    } else {
+        before.and_then(|before| before.checked_sub(1)).unwrap_or(last)
+    };
+    let space = if last == 0 && rest.is_empty() { " " } else { "" };
+    let completed = [split_last_word(&typed).0, &words[selected], space].concat();
+    prompt.input = insert(&Input::new(rest).with_cursor(0), &completed, MAX_LINE_LEN);
+    prompt.error = None;
+    prompt.completions = (last > 0).then_some(Completions { words, selected });
+}
+
+fn split_at_cursor(input: &Input) -> (String, String) {
+    let chars = || input.value().chars();
+    (chars().take(input.cursor()).collect(), chars().skip(input.cursor()).collect())
+}
+
+fn recall(prompt: &mut Prompt, history: &[String], older: bool) {
+    let next = match (prompt.recalled, older) {
+        (None, true) => {
+            prompt.input.value().clone_into(&mut prompt.draft);
+            Some(0)
+        }
+        (Some(at), true) => Some(at + 1),
+        (Some(0) | None, false) => None,
+        (Some(at), false) => Some(at - 1),
+    };
+    let shown = match next {
+        None => Some(prompt.draft.clone()),
+        Some(at) => history.len().checked_sub(at + 1).map(|place| history[place].clone()),
+    };
+    if let Some(line) = shown
+        && (next.is_some() || prompt.recalled.is_some())
+    {
+        prompt.recalled = next;
+        prompt.input = Input::new(line);
+        prompt.error = None;
+    }
+}
+
+/// Expands a prompt's input to a full command line.
+pub(crate) fn command_line(kind: PromptKind, line: &str) -> String {
+    match kind {
+        PromptKind::Submit => format!("submit {line}"),
+        PromptKind::Read => format!("read {line}"),
+        PromptKind::Load if line.contains("/s") => format!("load {line}"),
+        PromptKind::Load => format!("load {line}/s"),
+        PromptKind::Command | PromptKind::Filter => line.to_owned(),
+    }
+}
+
+fn accept(state: &mut State) -> Vec<Effect> {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return Vec::new() };
+    let kind = prompt.kind;
+    let mut line = prompt.input.value().trim().to_owned();
+    if kind == PromptKind::Filter {
+        // The filter was already applied during typing.
+        state.mode = InputMode::Browse;
+        if !line.is_empty() {
+            push_history(&mut state.history[kind.slot()], line);
+        }
+        return Vec::new();
+    }
+    if line.is_empty() && kind == PromptKind::Load {
+        DEFAULT_LOAD_RATE.clone_into(&mut line);
+    }
+    if line.is_empty() {
+        state.mode = InputMode::Browse;
+        return Vec::new();
+    }
+    if kind == PromptKind::Command && (line == "?" || line.eq_ignore_ascii_case("help")) {
+        state.mode = InputMode::Help(FilteredList::default());
+        return Vec::new();
+    }
+    if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
+        let chosen = state.attachment.context(name, &state.view);
+        prompt.error = chosen.as_ref().err().map(|why| sanitize(why));
+        return chosen.map(Effect::SwitchContext).into_iter().collect();
+    }
+    if let Some(hidden) = prompt.hidden {
+        prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));
+        return Vec::new();
+    }
+    match state.grammar.parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
+        Err(error) => {
+            let is_read = kind == PromptKind::Submit
+                && line.contains(' ')
+                && state.grammar.parse(&command_line(PromptKind::Read, &line)).is_ok();
+            prompt.error = Some(if is_read {
+                format!("this is a read: press Esc, then {}", state.keymap.key_of(BrowseAction::Read))
+            } else {
+                sanitize(&error.sentence)
+            });
+            Vec::new()
+        }
+        Ok(operation) => {
+            push_history(&mut state.history[kind.slot()], line);
+            state.mode = InputMode::Browse;
+            request_typed(state, operation)
+        }
+    }
+}
+
+fn push_history(history: &mut Vec<String>, line: String) {
+    history.retain(|earlier| *earlier != line);
+    history.push(line);
+    if history.len() > MAX_HISTORY {
+        history.remove(0);
+    }
+}
+
+/// Opens a prompt to edit the focused pane's filter.
+pub(crate) fn open_filter(state: &mut State) {
+    let filter = focused_filter(state).clone();
+    open_with(state, PromptKind::Filter, filter);
+}
+
+/// Returns the filter of the focused pane.
+const fn focused_filter(state: &mut State) -> &mut String {
+    match state.focus {
+        Pane::Nodes | Pane::Log => &mut state.filters.nodes,
+        Pane::Events => &mut state.filters.events,
+    }
+}
+
+/// Applies the text of an open filter prompt to the focused pane.
+fn apply_filter(state: &mut State) {
+    if let InputMode::Prompt(Prompt { kind: PromptKind::Filter, input, .. }) = &state.mode {
+        let typed = input.value().trim().to_owned();
+        *focused_filter(state) = typed;
+        state.events.at = None;
+    }
+}
+
+/// Submits the last command again.
+pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
+    let last = state.history[PromptKind::Submit.slot()].last();
+    match last.map(|line| state.grammar.parse(&command_line(PromptKind::Submit, line))) {
+        Some(Ok(operation)) => request_typed(state, operation),
+        Some(Err(error)) => {
+            toast(state, Tone::Warn, sanitize(&error.sentence));
+            Vec::new()
+        }
+        None => {
+            open(state, PromptKind::Submit);
+            Vec::new()
+        }
+    }
+}
+
+/// Applies an editing key to the prompt.
+pub(crate) fn edit(state: &mut State, key: Key) {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    prompt.completions = None;
+    if let KeyCode::Char(c) = key.code
+        && !key.ctrl
+        && !key.alt
+        && !is_safe(c.encode_utf8(&mut [0; 4]))
+    {
+        prompt.hidden = Some(c);
+        prompt.error = Some(invisible_char_error(c));
+        return;
+    }
+    if let Some(request) = edit_request(key)
+        && (prompt.input.value().len() < MAX_LINE_LEN || !matches!(request, InputRequest::InsertChar(_)))
+    {
+        prompt.input.handle(request);
+        prompt.error = None;
+        if prompt.input.value().is_empty() {
+            prompt.hidden = None;
+        }
+    }
+    apply_filter(state);
+}
+
+/// Returns the error for an invisible character, which is rejected because the user cannot review
+/// it.
+fn invisible_char_error(hidden: char) -> String {
+    let code = u32::from(hidden);
+    format!("U+{code:04X} is invisible: write it as \"\\u{{{code:x}}}\", in quotes")
+}
+
+/// Maps a key to a text editing command.
+pub(crate) fn edit_request(key: Key) -> Option<InputRequest> {
+    Some(match key.code {
+        KeyCode::Char('a') if key.ctrl => InputRequest::GoToStart,
+        KeyCode::Char('e') if key.ctrl => InputRequest::GoToEnd,
+        KeyCode::Char('u') if key.ctrl => InputRequest::DeleteFromStart,
+        KeyCode::Char('k') if key.ctrl => InputRequest::DeleteTillEnd,
+        KeyCode::Char('w') if key.ctrl => InputRequest::DeletePrevWord,
+        KeyCode::Char('h') if key.ctrl => InputRequest::DeletePrevChar,
+        KeyCode::Char(c) if !key.ctrl && !key.alt && is_safe(c.encode_utf8(&mut [0; 4])) => InputRequest::InsertChar(c),
+        KeyCode::Backspace => InputRequest::DeletePrevChar,
+        KeyCode::Delete => InputRequest::DeleteNextChar,
+        KeyCode::Left if key.ctrl || key.alt => InputRequest::GoToPrevWord,
+        KeyCode::Right if key.ctrl || key.alt => InputRequest::GoToNextWord,
+        KeyCode::Left => InputRequest::GoToPrevChar,
+        KeyCode::Right => InputRequest::GoToNextChar,
+        KeyCode::Home => InputRequest::GoToStart,
+        KeyCode::End => InputRequest::GoToEnd,
+        _ => return None,
+    })
+}
+
+/// Returns `input` with `text` inserted at the cursor, truncating `text` to respect the length
+/// limit.
+pub(crate) fn insert(input: &Input, text: &str, longest: usize) -> Input {
+    let room = longest.saturating_sub(input.value().len());
+    let (mut value, rest) = split_at_cursor(input);
+    value.extend(text.chars().take(room));
+    let cursor = value.chars().count();
+    Input::new(value + &rest).with_cursor(cursor)
+}
+
+/// Pastes text into the prompt as one line. Text with invisible characters is rejected, because
+/// silently rewriting it could address a different key.
+pub(crate) fn paste(state: &mut State, text: &str) {
+    let InputMode::Prompt(prompt) = &mut state.mode else { return };
+    prompt.completions = None;
+    let trimmed = text.trim_end_matches(['\r', '\n']);
+    let lines = trimmed.lines().count();
+    let line = trimmed.lines().collect::<Vec<_>>().join(" ").replace('\t', " ");
+    if let Some(hidden) = line.chars().find(|c| !is_safe(c.encode_utf8(&mut [0; 4]))) {
+        prompt.error = Some(format!("not pasted: {}", invisible_char_error(hidden)));
+        return;
+    }
+    prompt.input = insert(&prompt.input, &line, MAX_LINE_LEN);
+    prompt.error = None;
+    apply_filter(state);
+    if lines > 1 || trimmed.len() > LONG_PASTE {
+        let size = trimmed.len();
+        toast(state, Tone::Warn, format!("pasted {lines} lines, {size} bytes, as one line: check it first"));
+    }
+}
+
+/// Splits a line before its last word. The word is empty if the line ends in a space.
+#[must_use]
+pub fn split_last_word(line: &str) -> (&str, &str) {
+    line.split_at(line.rfind(' ').map_or(0, |space| space + 1))
+}
+
+/// Returns the completions for the last word of `line`, in help order. They come from the grammar's
+/// usage lines, so new operations need no code here.
+#[must_use]
+pub fn candidates(grammar: Grammar, view: &ClusterView, line: &str) -> Vec<String> {
+    let line = line.to_lowercase();
+    let (before, begun) = split_last_word(&line);
+    let typed: Vec<&str> = before.split_whitespace().collect();
+    let mut found = Vec::new();
+    for form in grammar.help().flat_map(|(usage, _)| expand_usage(usage)) {
+        let fits = form.iter().zip(&typed).all(|(part, word)| part.split('|').any(|one| one == *word || is_value(one)));
+        let next = form.get(typed.len()).filter(|_| fits).into_iter().flat_map(|part| part.split('|'));
+        for word in next.flat_map(|part| words_for(grammar, view, part, begun)) {
+            if word.to_lowercase().starts_with(begun) && !found.contains(&word) {
+                found.push(word);
+            }
+        }
+    }
+    found
+}
+
+/// Expands a usage line into word lists, with and without each optional part.
+fn expand_usage(usage: &str) -> Vec<Vec<&str>> {
+    let mut forms = vec![Vec::new()];
+    for (at, piece) in usage.split(['[', ']']).enumerate() {
+        let without = if at % 2 == 1 { forms.clone() } else { Vec::new() };
+        for form in &mut forms {
+            form.extend(piece.split_whitespace());
+        }
+        forms.splice(..0, without);
+    }
+    forms
+}
+
+/// Returns whether a word of a usage line stands for a value, such as `TIME`.
+fn is_value(part: &str) -> bool {
+    part.contains(|c: char| c.is_ascii_uppercase() || c == '…')
+}
+
+/// Returns the completions for one word of a usage line. Numbers and free text have none.
+fn words_for(grammar: Grammar, view: &ClusterView, part: &str, begun: &str) -> Vec<String> {
+    let nodes = view.nodes.iter().map(|node| node.id.to_string());
+    match (part, begun.split_once('>')) {
+        ("LINK" | "LINKS", Some((from, _))) => {
+            nodes.filter(|to| to != from.trim_end_matches('<')).map(|to| format!("{from}>{to}")).collect()
+        }
+        ("LINKS", None) => nodes.chain([String::from("all")]).collect(),
+        ("NODE", _) => nodes.collect(),
+        ("type=MESSAGE", _) => MessageKind::ALL.iter().map(|kind| format!("type={kind}")).collect(),
+        ("COMMAND", _) => {
+            let examples = grammar.commands().command_examples().iter();
+            examples.filter_map(|example| example.split(' ').next()).map(str::to_owned).collect()
+        }
+        _ if is_value(part) => Vec::new(),
+        _ => vec![part.to_owned()],
+    }
+}
+
+/// Draws as many completions as fit, including the selected one.
+pub(crate) fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row: Rect, buf: &mut Buffer) {
+    let Completions { words, selected } = completions;
+    let columns =
+        |first: usize| words[first..=*selected].iter().map(|word| usize::from(width(word)) + 2).sum::<usize>();
+    let first = (0..*selected).find(|first| columns(*first) < usize::from(row.width)).unwrap_or(*selected);
+    clear(theme, row, buf);
+    let mut pen = LineWriter::new(buf, row, 0, state);
+    for (at, word) in words.iter().enumerate().skip(first) {
+        pen.put(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
+    }
+}
+
+pub(crate) fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let label = match prompt.kind.label() {
+        ":" => String::from(":"),
+        label => format!("{label}> "),
+    };
+    let mut pen = LineWriter::new(buf, area, 0, state);
+    pen.skip(1).put(&label, theme.style(Slot::Key));
+    draw_input(&mut pen, &prompt.input, theme);
+    if prompt.input.value().is_empty() {
+        pen.skip(1).put(&prompt.kind.placeholder(state.grammar), theme.style(Slot::Placeholder));
+    }
+    let hint =
+        if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };
+    if pen.left() > width(hint) + 2 {
+        let column = area.right().saturating_sub(width(hint) + 1);
+        pen.to(column).put(hint, theme.style(Slot::Muted));
+    }
+}

@@ -1,0 +1,92 @@
+//! The `/` search in detail pages and in the drill list. A search ends when its page closes.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::drills::DrillsPanel;
+use super::{hints, prompt};
+use crate::tui::action::{Action, BrowseAction, Context, PromptAction};
+use crate::tui::event::Key;
+use crate::tui::keymap::KeyMatch;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::writer::{LineWriter, draw_input};
+
+/// A search within the open page.
+#[derive(Clone, Debug, Default)]
+pub struct Search {
+    pub input: tui_input::Input,
+    /// Whether keys edit the search text. Enter returns them to the page.
+    pub is_typed: bool,
+}
+
+/// The filter and selection of a searchable list.
+#[derive(Clone, Debug, Default)]
+pub struct FilteredList {
+    pub filter: tui_input::Input,
+    /// The index of the selected row among those that match the filter.
+    pub selected: usize,
+}
+
+/// Returns whether the open panel can be searched.
+fn is_searchable(state: &State) -> bool {
+    matches!(state.mode, InputMode::Detail { .. })
+        || matches!(&state.mode, InputMode::Drills(drills) if !drills.is_open && state.drill.is_none())
+}
+
+/// Handles a key that starts, edits or ends a search. Returns whether the key was consumed.
+pub(crate) fn handle_key(state: &mut State, key: Key) -> bool {
+    if !is_searchable(state) {
+        return false;
+    }
+    match (&mut state.search, state.keymap.look_up(Context::Prompt, key)) {
+        (_, KeyMatch::Action(Action::Global(_))) => return false,
+        (Some(_), KeyMatch::Action(Action::Prompt(PromptAction::Cancel))) => state.search = None,
+        (Some(search), KeyMatch::Action(_)) if search.is_typed => search.is_typed = false,
+        (Some(search), _) if search.is_typed => {
+            if let Some(request) = prompt::edit_request(key) {
+                search.input.handle(request);
+            }
+        }
+        (search, _) if state.keymap.means(key, BrowseAction::Filter) => {
+            search.get_or_insert_with(Search::default).is_typed = true;
+        }
+        _ => return false,
+    }
+    let words = state.searched().to_owned();
+    if let InputMode::Drills(drills) = &mut state.mode {
+        *drills = DrillsPanel { pauses: drills.pauses, ..DrillsPanel::matching(&words) };
+    } else if let InputMode::Detail { scroll, .. } = &mut state.mode {
+        *scroll = 0;
+    }
+    true
+}
+
+/// Forgets the search of a page that was closed.
+pub(crate) fn end_with_page(state: &mut State) {
+    if !matches!(state.mode, InputMode::Detail { .. } | InputMode::Drills(_)) {
+        state.search = None;
+    }
+}
+
+/// Applies an editing key to the list's filter.
+pub(crate) fn edit_filter(help: &mut FilteredList, key: Key) {
+    if let Some(request) = prompt::edit_request(key) {
+        help.filter.handle(request);
+        help.selected = 0;
+    }
+}
+
+/// Draws the search text, with a cursor during editing and followed by the key hints afterwards.
+pub(crate) fn draw(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let mut pen = LineWriter::new(buf, area, 0, state);
+    pen.skip(1).put("/", theme.style(Slot::Key));
+    if search.is_typed {
+        draw_input(&mut pen, &search.input, theme);
+        pen.skip(2).put("Enter done  Esc shows all", theme.style(Slot::Muted));
+    } else {
+        pen.put(state.searched(), theme.style(Slot::Input)).skip(1);
+        let rest = Rect { x: pen.column(), width: pen.left(), ..area };
+        hints::draw_keys(state, theme, rest, buf);
+    }
+}

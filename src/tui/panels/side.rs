@@ -1,0 +1,195 @@
+//! The side panels for clients, load and faults, shown on wide screens.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::health::{describe_alarm, describe_fault};
+use crate::model::{Access, Hosting, Operation, policy};
+use crate::tui::action::BrowseAction;
+use crate::tui::command;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::units::{clock, duration, rate, size};
+
+/// The height of the clients panel, including its frame.
+const CLIENTS_HEIGHT: u16 = 10;
+
+/// Draws the clients panel and the faults panel.
+pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    if !state.capabilities.clients.is_yes() && state.view.is_polled() {
+        return draw_lines(state, theme, &title(state, "Cluster"), &fault_lines(state, theme, area.height), area, buf);
+    }
+    // In a short area, show the load and the faults instead of the client statistics.
+    if area.height < CLIENTS_HEIGHT + 4 {
+        let mut lines = vec![load(state, theme)];
+        lines.extend(fault_lines(state, theme, area.height.saturating_sub(3)));
+        draw_lines(state, theme, &title(state, "Load and faults"), &lines, area, buf);
+        return;
+    }
+    // In a band the two stand side by side.
+    if area.width >= 70 {
+        let left = Rect { width: (area.width * 2 / 5).clamp(30, 40), ..area };
+        let right = Rect { x: area.x + left.width, width: area.width - left.width, ..area };
+        draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), left, buf);
+        draw_lines(
+            state,
+            theme,
+            &title(state, "Faults"),
+            &fault_lines(state, theme, right.height.saturating_sub(2)),
+            right,
+            buf,
+        );
+        return;
+    }
+    let top = Rect { height: CLIENTS_HEIGHT.min(area.height), ..area };
+    let bottom = Rect { y: area.y + top.height, height: area.height - top.height, ..area };
+    draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), top, buf);
+    draw_lines(
+        state,
+        theme,
+        &title(state, "Faults"),
+        &fault_lines(state, theme, bottom.height.saturating_sub(2)),
+        bottom,
+        buf,
+    );
+}
+
+fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], area: Rect, buf: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let inner = draw_frame(state, theme, area, buf, &PaneFrame { title, note: &[], focused: false, boxed: true });
+    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let height = usize::from(room.height);
+    let fits = if lines.len() > height { height.saturating_sub(1) } else { height };
+    for (row, line) in lines.iter().take(fits).enumerate() {
+        LineWriter::new(buf, room, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
+    }
+    if lines.len() > height {
+        let more =
+            format!("{} more lines: {} shows all", lines.len() - fits, state.keymap.key_of(BrowseAction::Faults));
+        LineWriter::new(buf, room, room.height.saturating_sub(1), state).put(&more, theme.style(Slot::Muted));
+    }
+}
+
+fn load(state: &State, theme: &Theme) -> Vec<Span> {
+    let text = state.view.load.map_or_else(
+        || {
+            let may = state.view.session.mode.allows(Access::Operator);
+            String::from(if may { "off, a starts it" } else { "off" })
+        },
+        |load| {
+            format!(
+                "{}/s{}",
+                load.per_second,
+                load.left_us.map_or_else(String::new, |us| format!(" for {}", duration(us)))
+            )
+        },
+    );
+    vec![span(format!("{:<12}", "load"), theme.style(Slot::Muted)), span(text, theme.style(Slot::Text))]
+}
+
+pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
+    let clients = &state.view.clients;
+    let unknown = Glyphs::of(state.ascii).unknown;
+    let muted = theme.style(Slot::Muted);
+    let text = theme.style(Slot::Text);
+    let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
+    let line = |word: &str, value: String| vec![span(format!("{word:<12}"), muted), span(value, text)];
+    let mut lines = vec![
+        load(state, theme),
+        line("applied", format!("{} ({}/s)", clients.applied, rate(clients.applied_per_second))),
+        line("latency", format!("p50 {} p99 {}", time(clients.latency.p50_us), time(clients.latency.p99_us))),
+        line("reads", clients.reads.to_string()),
+        line("waiting", clients.waiting.to_string()),
+        line("not applied", clients.not_applied.to_string()),
+        line("unknown", clients.unknown.to_string()),
+    ];
+    if clients.unknown > 0 {
+        lines[6] =
+            vec![span(format!("{:<12}", "unknown"), muted), span(clients.unknown.to_string(), theme.style(Slot::Warn))];
+    }
+    if state.view.session.hosting != Hosting::Attached {
+        lines.push(line("seed", state.view.seed.to_string()));
+    }
+    lines
+}
+
+/// Lists active faults, stopped nodes and alarms. `with_meaning` adds a description of each fault.
+pub(crate) fn problem_lines(state: &State, theme: &Theme, with_meaning: bool) -> Vec<Vec<Span>> {
+    let (muted, warn, bad) = (theme.style(Slot::Muted), theme.style(Slot::Warn), theme.style(Slot::Bad));
+    let mut lines: Vec<Vec<Span>> = Vec::new();
+    for fault in &state.view.faults {
+        let mut line = vec![span(format!("#{} ", fault.number), muted), span(describe_fault(state, fault), warn)];
+        // Show the start time only for faults without a countdown.
+        if fault.left_us.is_none() {
+            line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
+        }
+        lines.push(line);
+        if let Some((_, what)) = command::usage(state.grammar, &fault.text).filter(|_| with_meaning) {
+            // Drop the example that follows the description.
+            let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
+            lines.push(vec![span(format!("   {what}"), muted)]);
+        }
+    }
+    for (node, word, key) in command::stopped_nodes(&state.view) {
+        lines.push(vec![span(format!("{node} is {word}"), bad), span(format!("  {key}"), muted)]);
+    }
+    if !state.view.faults.is_empty() && policy::of(&Operation::Heal).is_met(&state.view.session) {
+        lines.push(vec![span(format!("{} heals all faults", state.keymap.key_of(BrowseAction::Heal)), muted)]);
+    }
+    for alarm in &state.view.alarms {
+        let since = if alarm.number > 0 { format!("  since {}", clock(alarm.since_us)) } else { String::new() };
+        lines.push(vec![span("alarm ", bad), span(describe_alarm(alarm), theme.style(Slot::Text)), span(since, muted)]);
+    }
+    lines
+}
+
+/// Returns the lines of the faults panel. Fault descriptions are omitted if they do not fit in
+/// `rows`.
+pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Span>> {
+    let muted = theme.style(Slot::Muted);
+    let mut lines = problem_lines(state, theme, true);
+    if lines.len() > usize::from(rows) {
+        lines = problem_lines(state, theme, false);
+    }
+    let is_allowed = state.view.session.mode.allows(Access::Chaos);
+    if !state.capabilities.clients.is_yes() && state.view.is_polled() {
+        let engine = sanitize(&state.view.engine.name);
+        lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
+    } else if lines.is_empty() && (state.capabilities.is_own || !state.view.is_polled()) {
+        lines.push(vec![span("no faults", muted)]);
+        let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
+            .map(|action| state.keymap.key_of(action));
+        let how = if is_allowed {
+            format!("{isolate} isolate  {partition} partition  : any other")
+        } else {
+            format!("{arm} arms for a drill")
+        };
+        lines.push(vec![span(how, muted)]);
+    }
+    if state.view.dropped_details > 0 {
+        lines.push(vec![span(format!("console too slow: {} events dropped", state.view.dropped_details), muted)]);
+    }
+    if let Some(bytes) = state.view.session.console_bytes_per_second {
+        lines.push(vec![span(format!("this console's traffic is {}/s", size(bytes)), muted)]);
+    }
+    if !state.view.data_dir.is_empty() {
+        let word = if state.view.session.hosting == Hosting::Attached { "attached  " } else { "data  " };
+        lines.push(vec![span(word, muted), span(sanitize(&state.view.data_dir), theme.style(Slot::Text))]);
+    }
+    lines
+}
+
+/// Returns a panel title followed by the number of problems, if any.
+fn title(state: &State, word: &str) -> String {
+    let count = state.view.faults.len() + command::stopped_nodes(&state.view).len() + state.view.alarms.len();
+    if count == 0 { word.to_owned() } else { format!("{word} {count}") }
+}

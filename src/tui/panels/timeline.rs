@@ -1,0 +1,514 @@
+//! The timeline panel, which shows terms, leaders, faults and writes in lanes along a time axis.
+//!
+//! Times are cluster time in microseconds, and are negative before the session began. The cursor is
+//! always visible. Periods without data are left blank.
+
+use std::time::Duration;
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::events;
+use crate::model::{ClusterEventKind, PastMoment, RunState, VerdictWord};
+use crate::raft::{EventKind, NodeId, Term};
+use crate::tui::action::TimelineAction;
+use crate::tui::effect::Effect;
+use crate::tui::elements::{Pane, Tone};
+use crate::tui::event_log::{EventCursor, EventLine, event_time_us};
+use crate::tui::glyphs::Glyphs;
+use crate::tui::seek::Seek;
+use crate::tui::state::{InputMode, State};
+use crate::tui::theme::{Slot, Theme};
+use crate::tui::update::{toast, warn};
+use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width};
+use crate::tui::widgets::writer::LineWriter;
+use crate::util::text::utc;
+use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
+
+/// The zoom levels, each as a duration in microseconds and a label.
+pub const SPANS: [(u64, &str); 6] = [
+    (5_000_000, "5 s"),
+    (15_000_000, "15 s"),
+    (60_000_000, "1 min"),
+    (300_000_000, "5 min"),
+    (900_000_000, "15 min"),
+    (3_600_000_000, "1 h"),
+];
+
+/// The maximum number of timeline marks. A further mark replaces the oldest.
+pub const MARKS_MAX: usize = 20;
+
+/// The number of cursor steps across the visible period.
+const STEPS: i64 = 60;
+
+/// The width of a lane's label.
+const LABEL_WIDTH: u16 = 9;
+/// The minimum width for showing the phases of an outage.
+const OUTAGE_DETAIL_WIDTH: u16 = 100;
+/// The combined height of the axis and the fixed lanes.
+const LANES_HEIGHT: u16 = 8;
+/// The maximum height of the faults lane.
+const FAULT_ROWS: u16 = 4;
+
+/// The open timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timeline {
+    /// The zoom level, as an index into [`SPANS`].
+    pub span: usize,
+    /// The time under the cursor, or `None` to follow the present.
+    pub at_us: Option<i64>,
+}
+
+impl Timeline {
+    /// Opens with the shortest span that shows the whole session, up to five minutes.
+    #[must_use]
+    pub fn opened(now_us: u64, has_earlier_events: bool) -> Self {
+        let is_too_short = |(us, _): &&(u64, &str)| *us < 300_000_000 && (has_earlier_events || *us < now_us);
+        Self { span: SPANS.iter().take_while(is_too_short).count(), at_us: None }
+    }
+
+    /// Returns the visible duration, in microseconds.
+    #[must_use]
+    pub fn span_us(&self) -> i64 {
+        SPANS.get(self.span).map_or(60_000_000, |(us, _)| us.cast_signed())
+    }
+
+    /// Returns the start and end of the visible period. The period ends now, unless that would put
+    /// the cursor in its first quarter.
+    #[must_use]
+    pub fn window(&self, now_us: u64) -> (i64, i64) {
+        let (span_us, now_us) = (self.span_us(), now_us.cast_signed());
+        let to_us = self.at_us.map_or(now_us, |at_us| now_us.min(at_us + span_us / 4 * 3));
+        (to_us - span_us, to_us)
+    }
+
+    /// Moves the cursor by `by_us`. On reaching the present, the timeline follows live data again.
+    pub fn go(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
+        let now_us = now_us.cast_signed();
+        let at_us = self.at_us.unwrap_or(now_us).saturating_add(by_us).max(oldest_us);
+        self.at_us = (at_us < now_us).then_some(at_us);
+    }
+}
+
+pub(crate) fn handle_action(state: &mut State, action: TimelineAction) -> Vec<Effect> {
+    let now_us = state.view.now_us;
+    let oldest_us = state.view.past.before.events.first().map_or(0, |event| -event.since_us.cast_signed());
+    let InputMode::Timeline(timeline) = &mut state.mode else { return Vec::new() };
+    let span_us = timeline.span_us();
+    match action {
+        TimelineAction::Earlier => timeline.go(-span_us / STEPS, now_us, oldest_us),
+        TimelineAction::Later => timeline.go(span_us / STEPS, now_us, oldest_us),
+        TimelineAction::PageEarlier => timeline.go(-span_us / 2, now_us, oldest_us),
+        TimelineAction::PageLater => timeline.go(span_us / 2, now_us, oldest_us),
+        TimelineAction::Closer => timeline.span = timeline.span.saturating_sub(1),
+        TimelineAction::Farther => timeline.span = (timeline.span + 1).min(SPANS.len() - 1),
+        TimelineAction::Now => timeline.at_us = None,
+        TimelineAction::Past => return replay_at_cursor(state),
+        TimelineAction::Mark => mark(state),
+        TimelineAction::Events => show_events(state),
+        TimelineAction::Close => state.mode = InputMode::Browse,
+    }
+    Vec::new()
+}
+
+/// Replays the main screen at the time under the cursor.
+fn replay_at_cursor(state: &mut State) -> Vec<Effect> {
+    let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return Vec::new() };
+    let Some(at_us) = at_us else {
+        return warn(state, "choose a moment first: ← goes back");
+    };
+    let Ok(at_us) = u64::try_from(at_us) else {
+        return warn(state, "only events are available from before this console attached");
+    };
+    state.mode = InputMode::Browse;
+    vec![Effect::Replay(Seek::At(at_us))]
+}
+
+/// Adds a mark at the time under the cursor.
+fn mark(state: &mut State) {
+    let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
+    let at_us = at_us.unwrap_or_else(|| state.view.now_us.cast_signed());
+    if state.marks.len() == MARKS_MAX {
+        state.marks.remove(0);
+    }
+    state.marks.push((state.marks.last().map_or(1, |(number, _)| number + 1), at_us));
+    let when = if at_us < 0 { String::from("before attaching") } else { clock(at_us.cast_unsigned()) };
+    toast(state, Tone::Info, format!("marked: {when}"));
+}
+
+/// Returns to the main screen, and selects the last event at or before the cursor.
+fn show_events(state: &mut State) {
+    let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
+    state.mode = InputMode::Browse;
+    state.focus = Pane::Events;
+    let newest = at_us.and_then(|at_us| state.events.lines.iter().rev().find(|line| event_time_us(line) <= at_us));
+    state.shows_all_events |= newest.is_some_and(|line| line.milestone.is_none());
+    state.events.at = newest.map(|line| EventCursor { top: line.serial, selected: line.serial });
+}
+
+pub(crate) fn open(state: &mut State) {
+    let has_earlier_events = !state.view.past.before.events.is_empty();
+    state.mode = InputMode::Timeline(Timeline::opened(state.view.now_us, has_earlier_events));
+}
+
+/// A run of columns with the same value in a lane.
+#[derive(Clone, PartialEq)]
+struct Segment {
+    /// The label drawn at the start of the run, if it fits.
+    word: String,
+    /// The symbol that fills the rest of the run.
+    sign: &'static str,
+    slot: Slot,
+}
+
+/// The cluster's state during the period of one column.
+#[derive(Clone, Default)]
+struct Sample {
+    moment: Option<PastMoment>,
+    term: Option<Term>,
+    leader: Option<NodeId>,
+}
+
+/// A label attached to a point or period in time.
+struct Note {
+    from_us: i64,
+    /// The end time, or `None` if the period is ongoing.
+    to_us: Option<i64>,
+    text: String,
+    slot: Slot,
+}
+
+/// A note with its row and starting column in a lane.
+struct PlacedNote {
+    row: u16,
+    begins: u16,
+    parts: [(String, Slot); 2],
+}
+
+/// The time scale and styles shared by all lanes.
+struct Lanes<'a> {
+    state: &'a State,
+    theme: &'a Theme,
+    glyphs: &'static Glyphs,
+    from_us: i64,
+    to_us: i64,
+    columns: u16,
+}
+
+pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    clear(theme, area, buf);
+    let muted = theme.style(Slot::Muted);
+    let span_name = SPANS.get(timeline.span).map_or("", |(_, name)| *name);
+    let note = [span(format!("{span_name}  + - zoom"), muted)];
+    let frame = PaneFrame { title: "Timeline", note: &note, focused: true, boxed: true };
+    let inner = draw_frame(state, theme, area, buf, &frame);
+    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let (from_us, to_us) = timeline.window(state.view.now_us);
+    let columns = room.width.saturating_sub(LABEL_WIDTH);
+    if columns == 0 || room.height == 0 {
+        return;
+    }
+    let glyphs = Glyphs::of(state.ascii);
+    let lanes = Lanes { state, theme, glyphs, from_us, to_us, columns };
+    let cells = lanes.cells();
+    let faults = lanes.placed(&lanes.faults(), room.height.saturating_sub(LANES_HEIGHT + 6).clamp(1, FAULT_ROWS));
+    let fault_rows = faults.iter().map(|placed| placed.row + 1).max().unwrap_or(1);
+    lanes.axis(room, buf);
+    let mut row = 1;
+    let mut lane = |word: &'static str, rows: u16, buf: &mut Buffer| {
+        LineWriter::new(buf, room, row, state).put(word, muted);
+        let place = Rect { x: room.x + LABEL_WIDTH, y: room.y + row, width: columns, height: rows };
+        row += rows;
+        place.intersection(room)
+    };
+    lanes.stretches(cells.iter().map(|cell| lanes.term(cell)), lane("term", 1, buf), buf);
+    lanes.stretches(cells.iter().map(|cell| lanes.leader(cell)), lane("leader", 1, buf), buf);
+    lanes.notes(&faults, lane("faults", fault_rows, buf), buf);
+    let per_second = |cell: &Sample| cell.moment.as_ref()?.per_second.map(f64::from);
+    lanes.levels(&cells, per_second, lane("writes/s", 1, buf), buf);
+    let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99_us.map(|us| us as f64);
+    lanes.levels(&cells, p99_us, lane("p99", 1, buf), buf);
+    lanes.stretches(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
+    lanes.notes(&lanes.placed(&lanes.marks(), 1), lane("marks", 1, buf), buf);
+    let at_us = timeline.at_us.unwrap_or(to_us).clamp(from_us, to_us);
+    let column = lanes.column(at_us.min(to_us - 1)).unwrap_or(columns - 1);
+    if timeline.at_us.is_some() {
+        let line = Rect { x: room.x + LABEL_WIDTH + column, y: room.y, width: 1, height: row.min(room.height) };
+        buf.set_style(line.intersection(buf.area), theme.style(Slot::Selection));
+        LineWriter::new(buf, line, 0, state).put(glyphs.below, theme.style(Slot::Key));
+    }
+    let below = Rect { y: room.y + row.min(room.height), height: room.height.saturating_sub(row), ..room };
+    lanes.moment(at_us, cells.get(usize::from(column)), timeline.at_us.is_none(), below, buf);
+}
+
+impl Lanes<'_> {
+    /// Returns the column for a time, or `None` if the time is out of view.
+    fn column(&self, at_us: i64) -> Option<u16> {
+        let span_us = (self.to_us - self.from_us).max(1);
+        let into_us = at_us.checked_sub(self.from_us).filter(|us| (0..span_us).contains(us))?;
+        u16::try_from(i128::from(into_us) * i128::from(self.columns) / i128::from(span_us)).ok()
+    }
+
+    /// Returns the first and last visible column of a period.
+    fn range(&self, from_us: i64, to_us: i64) -> Option<(u16, u16)> {
+        if to_us < self.from_us || from_us >= self.to_us {
+            return None;
+        }
+        let first = self.column(from_us.max(self.from_us))?;
+        Some((first, self.column(to_us.clamp(from_us.max(self.from_us), self.to_us - 1))?))
+    }
+
+    /// Returns the cluster's state for each column.
+    fn cells(&self) -> Vec<Sample> {
+        let past = &self.state.view.past;
+        let mut cells = vec![Sample::default(); usize::from(self.columns)];
+        self.before(&mut cells);
+        let mut moments = past.moments.iter().chain(&past.now).peekable();
+        while let Some(moment) = moments.next() {
+            let next_us = moments.peek().map_or(self.state.view.now_us + 1, |next| next.at_us);
+            // A sample covers at most three seconds, so unobserved periods stay blank.
+            let end_us = next_us.min(moment.at_us + 3_000_000).cast_signed() - 1;
+            let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
+            for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
+                let joined = cell.moment.take().map_or_else(|| *moment, |before| before.joined(moment));
+                (cell.term, cell.leader) = (joined.term, joined.leader);
+                cell.moment = Some(joined);
+            }
+        }
+        cells
+    }
+
+    /// Fills in the terms and leaders from before this session, using the nodes' journals.
+    fn before(&self, cells: &mut [Sample]) {
+        let (mut term, mut leader) = (None, None);
+        let mut events = self.state.view.past.before.events.iter().peekable();
+        while let Some(event) = events.next() {
+            if let ClusterEventKind::Node { node, event } = &event.happened.what {
+                term = term.max(Some(event.term));
+                match &event.kind {
+                    EventKind::BecameLeader => leader = Some(*node),
+                    EventKind::SteppedDown { .. } | EventKind::Started { .. } if leader == Some(*node) => leader = None,
+                    _ => {}
+                }
+            }
+            if event.last && node_of(&event.happened.what) == leader {
+                leader = None;
+            }
+            let from_us = -event.since_us.cast_signed();
+            let to_us = events.peek().map_or(0, |next| -next.since_us.cast_signed());
+            let Some((first, last)) = self.range(from_us, (to_us - 1).max(from_us)) else { continue };
+            for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
+                (cell.term, cell.leader) = (term, leader);
+            }
+        }
+    }
+
+    fn term(&self, cell: &Sample) -> Option<Segment> {
+        let word = format!("t{}", cell.term?);
+        Some(Segment { word, sign: self.glyphs.horizontal, slot: Slot::Text })
+    }
+
+    fn leader(&self, cell: &Sample) -> Option<Segment> {
+        cell.term?;
+        let missing = Segment { word: String::from("none"), sign: self.glyphs.missing, slot: Slot::Warn };
+        let led =
+            |leader: NodeId| Segment { word: leader.to_string(), sign: self.glyphs.horizontal, slot: Slot::Leader };
+        Some(cell.leader.map_or(missing, led))
+    }
+
+    fn verdict(&self, cell: &Sample) -> Option<Segment> {
+        let (word, sign, slot) = match cell.moment.as_ref()?.writes {
+            VerdictWord::Ok => ("ok", self.glyphs.horizontal, Slot::Ok),
+            VerdictWord::Idle => ("idle", self.glyphs.missing, Slot::Muted),
+            VerdictWord::Slow => ("slow", "~", Slot::Warn),
+            VerdictWord::Stalled => ("STALLED", self.glyphs.levels[7], Slot::Bad),
+            VerdictWord::Unknown => ("unknown", "?", Slot::Unknown),
+        };
+        Some(Segment { word: word.into(), sign, slot })
+    }
+
+    /// Draws a lane as runs of equal values, each starting with its label.
+    fn stretches(&self, cells: impl Iterator<Item = Option<Segment>>, area: Rect, buf: &mut Buffer) {
+        let mut runs: Vec<(Option<Segment>, usize)> = Vec::new();
+        for cell in cells {
+            match runs.last_mut() {
+                Some((same, count)) if *same == cell => *count += 1,
+                _ => runs.push((cell, 1)),
+            }
+        }
+        let mut pen = LineWriter::new(buf, area, 0, self.state);
+        let last = runs.len().saturating_sub(1);
+        for (at, (stretch, count)) in runs.into_iter().enumerate() {
+            let Some(Segment { word, sign, slot }) = stretch else {
+                pen.skip(u16::try_from(count).unwrap_or(u16::MAX));
+                continue;
+            };
+            let used = usize::from(width(&word));
+            // A space separates each run from the next.
+            let gap = if at == last { sign } else { " " };
+            let text = if used < count { word + &sign.repeat(count - used - 1) + gap } else { sign.repeat(count) };
+            pen.put(&text, self.theme.style(slot));
+        }
+    }
+
+    /// Draws a lane as a bar chart, scaled to the largest visible value.
+    fn levels(&self, cells: &[Sample], value: impl Fn(&Sample) -> Option<f64>, area: Rect, buf: &mut Buffer) {
+        let most = cells.iter().filter_map(&value).fold(0.0, f64::max);
+        let mut pen = LineWriter::new(buf, area, 0, self.state);
+        for cell in cells {
+            let sign = match value(cell) {
+                None => " ",
+                Some(value) if value <= 0.0 => self.glyphs.missing,
+                Some(value) => self.glyphs.level(value / most),
+            };
+            pen.put(sign, self.theme.style(Slot::Info));
+        }
+    }
+
+    /// Positions notes in a lane. Overlapping notes are stacked in up to `rows` rows, and the rest
+    /// are omitted.
+    fn placed(&self, notes: &[Note], rows: u16) -> Vec<PlacedNote> {
+        let mut ends = vec![0; usize::from(rows)];
+        let mut placed = Vec::new();
+        for note in notes {
+            let Some((first, last)) = self.range(note.from_us, note.to_us.unwrap_or(i64::MAX)) else { continue };
+            let long = last - first + 1;
+            let text = sanitize(&note.text);
+            let (shown, sign) = (width(&text), self.glyphs.horizontal);
+            let (extent, text) = match long {
+                1 => (String::from("^"), text),
+                _ if shown + 2 <= long => {
+                    let end = if note.to_us.is_none() { self.glyphs.to } else { "]" };
+                    (format!("[{text}{}{end}", sign.repeat(usize::from(long - shown - 2))), String::new())
+                }
+                _ => (format!("[{}]", sign.repeat(usize::from(long - 2))), text),
+            };
+            // Near the right edge, put the text to the left of its marker.
+            let is_before = first + width(&extent) + width(&text) > self.columns && first > width(&text);
+            let begins = if is_before { first - width(&text) } else { first };
+            let Some(row) = ends.iter().position(|end| *end <= begins) else { continue };
+            ends[row] = begins + width(&extent) + width(&text) + 1;
+            let (extent, text) = ((extent, note.slot), (text, Slot::Muted));
+            let parts = if is_before { [text, extent] } else { [extent, text] };
+            placed.push(PlacedNote { row: u16::try_from(row).unwrap_or(u16::MAX), begins, parts });
+        }
+        placed
+    }
+
+    fn notes(&self, notes: &[PlacedNote], area: Rect, buf: &mut Buffer) {
+        for PlacedNote { row, begins, parts } in notes {
+            let mut pen = LineWriter::new(buf, area, *row, self.state);
+            pen.skip(*begins);
+            for (text, slot) in parts {
+                pen.put(text, self.theme.style(*slot));
+            }
+        }
+    }
+
+    /// Returns notes for faults and for crashed or halted nodes.
+    fn faults(&self) -> Vec<Note> {
+        let past = &self.state.view.past;
+        let earlier = past.before.events.iter().filter_map(|event| {
+            let text = match &event.happened.what {
+                ClusterEventKind::Faults { what } => what.clone(),
+                ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } => format!("{node} crashed"),
+                ClusterEventKind::RunState { node, run_state: RunState::Halted { .. } } => format!("{node} halted"),
+                _ => return None,
+            };
+            let at_us = -event.since_us.cast_signed();
+            Some(Note { from_us: at_us, to_us: Some(at_us), text, slot: Slot::Warn })
+        });
+        let seen = past.faults.iter().map(|fault| Note {
+            from_us: fault.began_us.cast_signed(),
+            to_us: fault.ended_us.map(u64::cast_signed),
+            text: fault.text.clone(),
+            slot: Slot::Warn,
+        });
+        earlier.chain(seen).collect()
+    }
+
+    /// Returns notes for the user's marks and for write outages.
+    fn marks(&self) -> Vec<Note> {
+        let marked = self.state.marks.iter().map(|(number, at_us)| Note {
+            from_us: *at_us,
+            to_us: Some(*at_us),
+            text: format!("m{number}"),
+            slot: Slot::Key,
+        });
+        let stopped = self.state.view.past.interruptions.iter().map(|one| {
+            let outage = one.outage(self.state.view.now_us);
+            let text = if self.columns < OUTAGE_DETAIL_WIDTH { age(outage.for_us) } else { outage.to_string() };
+            let text = format!("stopped {text}");
+            let from_us = one.began_us.cast_signed();
+            Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
+        });
+        let mut notes: Vec<_> = marked.chain(stopped).collect();
+        notes.sort_by_key(|note| note.from_us);
+        notes
+    }
+
+    /// Draws the time axis, labeled relative to the present.
+    fn axis(&self, room: Rect, buf: &mut Buffer) {
+        let muted = self.theme.style(Slot::Muted);
+        let now_us = self.state.view.now_us.cast_signed();
+        let parts = if self.columns >= 60 { 5 } else { 2 };
+        for part in 0..=parts {
+            let at_us = self.from_us + (self.to_us - self.from_us) / parts * part;
+            let ago_us = (now_us - at_us).max(0).cast_unsigned();
+            let text = if ago_us < 1_000_000 {
+                String::from("now")
+            } else {
+                format!("-{}", exact_duration(ago_us / 1_000_000 * 1_000_000))
+            };
+            let column = LABEL_WIDTH + self.column(at_us.min(self.to_us - 1)).unwrap_or(self.columns);
+            let column = if part == parts { column.saturating_sub(width(&text) - 1) } else { column };
+            LineWriter::new(buf, room, 0, self.state).skip(column).put(&text, muted);
+        }
+    }
+
+    /// Draws the cluster's state at the cursor, and the events up to that time, newest first.
+    fn moment(&self, at_us: i64, cell: Option<&Sample>, is_now: bool, area: Rect, buf: &mut Buffer) {
+        let (muted, text) = (self.theme.style(Slot::Muted), self.theme.style(Slot::Text));
+        let when = match u64::try_from(at_us) {
+            Ok(at_us) => clock(at_us),
+            Err(_) => format!("{} before attaching", duration(at_us.unsigned_abs())),
+        };
+        let now_us = self.state.view.now_us.cast_signed();
+        let unix_us = match u64::try_from(at_us) {
+            Ok(at_us) => self.state.view.unix_us_at(at_us),
+            Err(_) => self.state.view.unix_us_at(0).map(|began_us| began_us.saturating_add_signed(at_us)),
+        };
+        let mut line: Vec<Span> =
+            vec![span(if is_now { String::from("now") } else { when }, self.theme.style(Slot::Key))];
+        line.extend(unix_us.map(|us| span(format!("  {}", utc(Duration::from_micros(us))), muted)));
+        if let Some(cell) = cell.filter(|cell| cell.term.is_some()) {
+            let leads = cell.leader.map_or_else(|| String::from("no leader"), |leader| format!("{leader} leads"));
+            line.push(span(format!("  {leads} term {}", or_dash(cell.term)), text));
+        }
+        if let Some(moment) = cell.and_then(|cell| cell.moment.as_ref()) {
+            let written = moment.per_second.filter(|per_second| *per_second > 0.0);
+            let written = written.map_or_else(String::new, |per_second| format!(" {}/s", rate(per_second)));
+            let p99 = moment.latency.p99_us.map_or_else(String::new, |us| format!(" p99 {}", duration(us)));
+            line.push(span(format!("  writes {}{written}{p99}", moment.writes.name()), text));
+        }
+        LineWriter::new(buf, area, 0, self.state).spans(&line);
+        let by_then = |line: &&EventLine| is_now || event_time_us(line) <= at_us.min(now_us);
+        let lines = self.state.events.lines.iter().rev().filter(by_then);
+        for (row, line) in (1..area.height).zip(lines) {
+            let mut pen = LineWriter::new(buf, area, row, self.state);
+            pen.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH, false).skip(1);
+            let text = truncate_at_word(&self.glyphs.spell(&line.text), pen.left(), self.glyphs);
+            pen.put(&text, tone_style(self.theme, line.tone));
+        }
+    }
+}
+
+const fn node_of(what: &ClusterEventKind) -> Option<NodeId> {
+    match what {
+        ClusterEventKind::Node { node, .. }
+        | ClusterEventKind::RunState { node, .. }
+        | ClusterEventKind::Note { node, .. } => Some(*node),
+        _ => None,
+    }
+}

@@ -1,0 +1,675 @@
+//! Tests of attached clusters: missing data, arming and confirmation dialogs.
+
+use super::snapshot;
+use crate::engine::attach::CAPABILITIES;
+use crate::model::{
+    Access, ActiveFault, Answer, Can, ClusterView, Hosting, Observation, Operation, RefusalCode, RunState, SessionMode,
+    Target,
+};
+use crate::raft::{NodeId, Term};
+use crate::support::screen::Screen;
+use crate::support::views;
+use crate::tui::effect::Effect;
+use crate::tui::event::UiEvent;
+use crate::tui::panels::dialog::Dialog;
+use crate::tui::state::InputMode;
+use crate::tui::theme::Depth;
+
+const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
+const THEMES: [(&str, &str, Depth); 2] = [("light", "light", Depth::True), ("mono", "default", Depth::Mono)];
+
+fn n(number: u64) -> Target {
+    Target::Node(NodeId(number))
+}
+
+fn operate() -> ClusterView {
+    let mut view = views::drill();
+    view.session.mode =
+        SessionMode::Armed { access: Access::Operator, left_us: 872_000_000, reason: String::from("new key") };
+    view
+}
+
+/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
+/// keys.
+fn armed(script: &str) -> Screen {
+    let mut screen = Screen::new(80, 24, views::drill());
+    screen.keys(script);
+    screen.at(1_000);
+    screen
+}
+
+fn answer(screen: &mut Screen, id: u64, answer: Answer) {
+    screen.observe(Observation::Answered { id, answer });
+}
+
+#[test]
+fn stale_leader_is_not_counted_as_second_leader() {
+    let mut view = views::attached();
+    let mut old = views::leader(1, 5);
+    views::change(&mut old, |own| own.status.hard_state.current_term = Term(6));
+    old.reach = view.nodes[0].reach.take();
+    let both = |view: &ClusterView| Screen::new(80, 24, view.clone()).shows(&["2 LEADERS"]);
+    view.nodes[0] = old;
+    assert!(both(&view), "a leader with a recent report is counted");
+    view.nodes[0].reach.as_mut().expect("an attached node should have connection data").age_us = Some(5_000_000);
+    assert!(!both(&view) && Screen::new(80, 24, view).shows(&["n3 leads term 7"]));
+}
+
+#[test]
+fn attached_screens_match_snapshots() {
+    for (width, height) in SIZES {
+        for (name, theme, depth) in THEMES {
+            let pictures = [
+                ("half_heard", views::half_heard(), ""),
+                ("drill", views::drill(), ""),
+                ("arm", views::attached(), "A<right>game day 7"),
+                ("confirm", views::drill(), "3c"),
+            ];
+            for (what, view, script) in pictures {
+                let mut screen = Screen::new(width, height, view).story().theme(theme, depth);
+                screen.keys(script);
+                snapshot(&format!("attached_{what}_{width}x{height}_{name}"), &screen.picture_and_styles());
+            }
+        }
+    }
+}
+
+#[test]
+fn attached_popups_match_snapshots() {
+    let pictures = [
+        ("detail_of_a_silent_node", views::half_heard(), "5<enter>"),
+        ("detail_of_a_node_never_heard", views::never_heard(), "5<enter>"),
+        ("confirm_quorum", views::drill(), ":partition 1,2/3,4/5<enter>"),
+        ("preview", views::drill(), "2i"),
+        ("preview_crash", views::drill(), "1c"),
+        ("masked", views::in_session(views::attached(), |session| session.values_masked = true), ""),
+        ("masked_help", views::in_session(views::attached(), |session| session.values_masked = true), "?"),
+        ("disarm", views::drill(), "A"),
+        ("arm_no_drill", views::in_session(views::attached(), |session| session.may = Access::Operator), "Agame day 7"),
+        ("quit", views::drill(), "q"),
+        ("help", views::attached(), "?"),
+    ];
+    for (what, view, script) in pictures {
+        let mut screen = Screen::new(80, 24, view).story();
+        screen.keys(script);
+        snapshot(&format!("attached_{what}_80x24"), &screen.picture());
+    }
+}
+
+#[test]
+fn header_shows_cluster_and_session_mode() {
+    for (width, height) in SIZES {
+        let observe = Screen::new(width, height, views::attached());
+        assert!(
+            observe.shows(&["prod-eu", "ATTACHED", "OBSERVE read-only", "n3 leads term 7", "age 0.1s"]),
+            "{}",
+            observe.picture()
+        );
+        assert!(observe.shows(&["CHAOS ENABLED"]));
+
+        let drill = Screen::new(width, height, views::drill());
+        assert!(drill.shows(&["prod-eu", "ATTACHED", "DRILL 09:58 left"]), "{}", drill.picture());
+        assert!(Screen::new(width, height, operate()).shows(&["OPERATE 14:32 left"]));
+        assert!(Screen::new(width, height, views::half_heard()).shows(&["ALARMS 2"]));
+    }
+    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["ATTACHED"]));
+    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["CHAOS"]));
+    let mut processes = views::stopped();
+    processes.session.hosting = Hosting::Processes;
+    assert!(Screen::new(120, 40, processes).shows(&["PROCESSES", "PAUSED"]));
+    let mut safe = views::attached();
+    safe.session.chaos = false;
+    assert!(!Screen::new(80, 24, safe).shows(&["CHAOS"]));
+    assert!(Screen::new(70, 3, views::attached()).shows(&["ATTACHED OBSERVE n3 leads"]));
+}
+
+#[test]
+fn countdowns_advance_between_views() {
+    let mut screen = Screen::new(80, 24, views::drill());
+    screen.at(60_000);
+    assert!(screen.shows(&["DRILL 08:58 left"]), "{}", screen.picture());
+    let mut screen = Screen::new(200, 60, views::drill());
+    assert!(screen.shows(&["delay n3>n2 80ms  41s left  by alice"]), "{}", screen.picture());
+    screen.at(11_000);
+    assert!(screen.shows(&["delay n3>n2 80ms  30s left  by alice"]));
+    assert!(screen.shows(&["loss n1 20%  0s left"]), "{}", screen.picture());
+}
+
+#[test]
+fn down_unreachable_stale_and_paused_nodes_look_different() {
+    for (width, height) in SIZES {
+        let mut view = views::half_heard();
+        view.nodes[0].run_state = RunState::Crashed { at_us: view.real_us - 12_400_000 };
+        let mut screen = Screen::new(width, height, view);
+        assert!(screen.shows(&["n1 ✗ DOWN 12s"]), "{}", screen.picture());
+        assert!(screen.shows(&["n2 ○ stale 3s"]));
+        assert!(screen.shows(&["n4 ‖ PAUSED"]));
+        assert!(screen.shows(&["n5 ? no data 12s"]));
+        assert!(screen.shows(&["age"]) && screen.shows(&["3.2s"]));
+        screen.at(2_000);
+        assert!(screen.shows(&["n5 ? no data 14s"]), "{}", screen.picture());
+        assert!(screen.shows(&["n3 ★ stale 2s"]), "a session that has stopped to publish is old too");
+    }
+}
+
+#[test]
+fn node_without_report_shows_no_numbers() {
+    for (width, height) in SIZES {
+        let picture = Screen::new(width, height, views::never_heard()).picture();
+        let row = picture.lines().find_map(|line| line.split_once("n5 ? no data 3m30s")).map(|(_, cells)| cells);
+        let cells = row.unwrap_or_else(|| panic!("{picture}"));
+        assert!(cells.contains('–') && !cells.contains(|c: char| c.is_ascii_digit()), "{cells}");
+    }
+    let mut screen = Screen::new(80, 24, views::never_heard());
+    screen.keys("5<enter>");
+    assert!(screen.shows(&["because", "no route to host", "may or may not"]), "{}", screen.picture());
+    assert!(screen.shows(&["10.0.0.5:7300", "no report yet"]));
+    assert!(!screen.shows(&["election"]) && !screen.shows(&["digest"]));
+}
+
+#[test]
+fn read_only_session_refuses_changes_with_reason() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys("c");
+    assert_eq!(screen.asked(), []);
+    assert!(screen.shows(&["c: read-only: press A and arm for a drill"]), "{}", screen.picture());
+    screen.keys("s");
+    assert!(matches!(screen.state.mode, InputMode::Browse), "{}", screen.picture());
+    screen.keys("R");
+    assert!(matches!(screen.state.mode, InputMode::Prompt(_)), "reads need no arming");
+}
+
+/// A user whose arming has expired must still be able to heal faults.
+#[test]
+fn healing_needs_no_arming() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys("H");
+    assert_eq!(screen.asked(), [Operation::Heal]);
+    let mut view = views::attached();
+    view.faults = vec![ActiveFault { number: 1, text: "isolate n3".into(), own: true, ..ActiveFault::default() }];
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys("!");
+    assert_eq!(screen.asked(), [Operation::Heal], "{}", screen.picture());
+}
+
+#[test]
+fn arm_dialog_validates_reason_and_duration() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    assert!(screen.shows(&["A arm"]), "{}", screen.picture());
+    screen.keys("A<enter><enter>");
+    assert!(screen.shows(&["enter a reason"]), "{}", screen.picture());
+    assert_eq!(screen.asked(), []);
+    screen.keys("a new key<enter>");
+    let arm = |access, minutes: u64, reason: &str| Operation::Arm {
+        access,
+        duration_us: minutes * 60_000_000,
+        reason: String::from(reason),
+    };
+    assert_eq!(screen.asked(), [arm(Access::Operator, 15, "a new key")]);
+    screen.keys("A<right>game day<tab><ctrl-u>5m<enter>");
+    assert_eq!(screen.asked(), [arm(Access::Chaos, 5, "game day")]);
+    for reason in ["old", "drill", "quorum loss", "hot", "left"] {
+        screen.keys(&format!("A{reason}<enter>"));
+        assert_eq!(screen.asked(), [arm(Access::Operator, 15, reason)], "each letter is one of the reason");
+    }
+    screen.keys("Adod<tab><ctrl-u>soon<enter>");
+    assert!(screen.shows(&["`soon` is not a duration"]), "{}", screen.picture());
+    screen.keys("<ctrl-u>0s<enter>");
+    assert!(screen.shows(&["cannot be zero"]), "{}", screen.picture());
+    screen.keys("<ctrl-u><enter>");
+    assert_eq!(screen.asked(), [arm(Access::Operator, 15, "dod")]);
+    screen.keys("A<right><esc>");
+    assert!(matches!(screen.state.mode, InputMode::Browse) && screen.asked().is_empty());
+    let why = String::from("bob is armed for 4m more");
+    answer(&mut screen, 8, Answer::Refused { code: RefusalCode::Invalid, why });
+    assert!(screen.shows(&["refused: bob is armed"]), "{}", screen.picture());
+}
+
+#[test]
+fn arm_dialog_offers_only_permitted_access() {
+    let mut view = views::attached();
+    view.session.may = Access::Operator;
+    let mut screen = Screen::new(80, 24, view.clone());
+    screen.keys("A<right>");
+    assert!(screen.shows(&["(operate)"]) && screen.shows(&["only operator access"]), "{}", screen.picture());
+    screen.keys("drill<enter>");
+    let [Operation::Arm { access: Access::Operator, reason, .. }] = &screen.asked()[..] else { panic!("not asked") };
+    assert_eq!(reason, "drill");
+
+    // An access level can become unavailable while the dialog is open.
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys("A<right>game day");
+    screen.view(view.clone());
+    screen.keys("<enter>");
+    assert!(screen.shows(&["(drill)"]) && screen.shows(&["no longer available"]), "{}", screen.picture());
+    assert_eq!(screen.asked(), []);
+
+    view.session.may = Access::Viewer;
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys("A");
+    assert!(screen.shows(&["only viewer access"]), "{}", screen.picture());
+    assert!(matches!(screen.state.mode, InputMode::Browse));
+
+    let mut screen = Screen::new(80, 24, views::in_session(views::attached(), |session| session.chaos = false));
+    screen.keys("A<right>");
+    assert!(screen.shows(&["(operate)"]) && screen.shows(&["fault injection is off"]), "{}", screen.picture());
+}
+
+#[test]
+fn pasted_arm_reason_is_sanitized() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys("A<right>");
+    screen.event(UiEvent::Paste(String::from("ticket 7\n\u{202e}\x1b[2J")));
+    screen.at(1_000);
+    screen.keys("<enter>");
+    let [Operation::Arm { reason, .. }] = &screen.asked()[..] else { panic!("{}", screen.picture()) };
+    assert!(reason.starts_with("ticket 7") && crate::util::text::is_safe(reason), "{reason:?}");
+}
+
+#[test]
+fn armed_session_can_be_disarmed() {
+    let mut screen = armed("A");
+    assert!(screen.shows(&["(disarm)"]) && screen.shows(&["DRILL 09:57 left"]), "{}", screen.picture());
+    screen.keys("<esc>");
+    assert_eq!(screen.asked(), []);
+    screen.keys("A");
+    screen.at(2_000);
+    screen.keys("<enter>");
+    assert_eq!(screen.asked(), [Operation::Disarm]);
+    assert!(screen.shows(&["A disarm"]) || screen.shows(&["asked: disarm"]), "{}", screen.picture());
+}
+
+#[test]
+fn local_cluster_hides_arm_and_freeze_keys() {
+    let mut screen = Screen::new(120, 40, views::healthy(5));
+    assert!(!screen.shows(&["A arm"]) && !screen.shows(&["P freeze"]));
+    screen.keys("A");
+    assert!(screen.shows(&["no need to arm"]), "{}", screen.picture());
+    screen.keys("?arm");
+    assert!(!screen.shows(&["allow changes"]), "{}", screen.picture());
+    screen.keys("<esc>?freeze");
+    assert!(!screen.shows(&["freeze the selected node"]), "{}", screen.picture());
+}
+
+#[test]
+fn pause_key_toggles_reachable_nodes() {
+    let mut view = views::healthy(5);
+    view.session.hosting = Hosting::Processes;
+    view.nodes[1].run_state = RunState::Paused;
+    let why = String::from("timed out");
+    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, why };
+    let mut screen = Screen::new(160, 24, view);
+    assert!(screen.shows(&["P freeze"]), "{}", screen.picture());
+    screen.keys("1P2P3P");
+    assert_eq!(screen.asked(), [Operation::Pause(n(1)), Operation::Unpause(n(2))]);
+    assert!(screen.shows(&["n3 is not responding", ":unpause n3"]), "{}", screen.picture());
+}
+
+#[test]
+fn crashing_leader_requires_typing_its_name() {
+    let mut screen = armed("3c");
+    assert_eq!(screen.asked(), []);
+    let picture = screen.picture();
+    for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
+        assert!(picture.contains(text), "{text} is missing:\n{picture}");
+    }
+    assert!(picture.contains("one of n1 n2 n4 n5 takes over"), "{picture}");
+    screen.keys("c<enter>");
+    assert_eq!(screen.asked(), [], "the key that opened it does not confirm");
+    assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.picture());
+    screen.keys("<ctrl-u>n3<enter>");
+    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+}
+
+#[test]
+fn empty_or_cancelled_confirmation_sends_nothing() {
+    for keys in ["<enter>", "<esc>", "<ctrl-c>", "  <enter>"] {
+        let mut screen = armed("3c");
+        screen.keys(keys);
+        assert!(
+            screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Browse),
+            "{keys}:\n{}",
+            screen.picture()
+        );
+    }
+}
+
+#[test]
+fn new_dialog_ignores_keys_briefly() {
+    let mut screen = Screen::new(80, 24, views::drill());
+    screen.at(5_000);
+    screen.keys("3cn3<enter><esc>");
+    screen.at(5_199);
+    screen.keys("n3<enter><ctrl-c>");
+    assert!(screen.effects.is_empty());
+    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.picture()) };
+    assert_eq!(confirm.typed.value(), "");
+    screen.at(5_200);
+    screen.keys("n3<enter>");
+    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+}
+
+#[test]
+fn confirmation_rejects_pasted_name() {
+    let mut screen = armed("3c");
+    screen.event(UiEvent::Paste(String::from("n3\n")));
+    screen.keys("<enter>");
+    assert!(screen.effects.is_empty(), "{}", screen.picture());
+    screen.at(2_000);
+    let InputMode::Dialog(Dialog::Confirm(confirm)) = &screen.state.mode else { panic!("{}", screen.picture()) };
+    assert_eq!(confirm.typed.value(), "");
+}
+
+#[test]
+fn losing_quorum_requires_typing_cluster_name() {
+    for line in [
+        "crash all",
+        "partition 1,2/3,4/5",
+        "isolate all",
+        "cut all",
+        "loss all 100%",
+        "delay all 10s",
+        "pause all",
+        "fail-disk all",
+    ] {
+        let mut screen = armed(&format!(":{line}<enter>"));
+        assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{line}:\n{}", screen.picture());
+        assert!(screen.shows(&["writes stop: no majority"]), "{}", screen.picture());
+        screen.keys("n3<enter>");
+        assert_eq!(screen.asked(), [], "{line}");
+        screen.keys("<ctrl-u>prod-eu<enter>");
+        assert_eq!(screen.asked().len(), 1, "{line}");
+    }
+    let mut view = views::drill();
+    for place in [0, 1] {
+        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+    }
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys("5c");
+    assert!(screen.shows(&["QUORUM"]) && screen.shows(&["type prod-eu"]), "{}", screen.picture());
+    assert!(screen.shows(&["effect on writes is unknown"]), "unreachable nodes are not counted:\n{}", screen.picture());
+}
+
+#[test]
+fn forced_membership_change_requires_cluster_name() {
+    let mut view = operate();
+    for place in [0, 1] {
+        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+    }
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys(":member force remove n5<enter>");
+    screen.at(1_000);
+    assert!(screen.shows(&["only 2 of the 4 voters"]) && screen.shows(&["type prod-eu"]), "{}", screen.picture());
+    screen.keys("n5<enter>");
+    assert_eq!(screen.asked(), []);
+    screen.keys("<ctrl-u>prod-eu<enter>");
+    assert!(matches!(screen.asked()[..], [Operation::Members(_)]), "{}", screen.picture());
+}
+
+#[test]
+fn every_fault_that_loses_leader_needs_confirmation() {
+    for (line, resolved) in [
+        ("crash leader", Some(Operation::Crash(n(3)))),
+        ("isolate leader", Some(Operation::Isolate(n(3)))),
+        ("pause leader", Some(Operation::Pause(n(3)))),
+        ("fail-disk n3", None),
+        ("isolate n3", None),
+        ("partition 1,3/2,4,5", None),
+        ("partition 3", None),
+        ("cut n3", None),
+        ("loss n3 100%", None),
+        ("delay n3 2s", None),
+    ] {
+        let mut screen = armed(&format!(":{line}<enter>"));
+        assert!(screen.shows(&["loses the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.picture());
+        screen.keys("n3<enter>");
+        let asked = screen.asked();
+        assert_eq!(asked.len(), 1, "{line}");
+        if let Some(resolved) = resolved {
+            assert_eq!(asked, [resolved], "the target is the leader that the dialog named");
+        }
+    }
+}
+
+#[test]
+fn typed_mild_fault_runs_without_confirmation() {
+    for line in [
+        "crash n1",
+        "isolate n2",
+        "partition 1,2/3,4,5",
+        "partition 1,2",
+        "delay n3>n2 80ms",
+        "cut n3>n2",
+        "loss n3 20%",
+        "slow-disk n3 50ms",
+        "heal",
+        "restart all",
+        "unpause all",
+    ] {
+        let mut screen = armed(&format!(":{line}<enter>"));
+        assert_eq!(screen.asked().len(), 1, "{line}:\n{}", screen.picture());
+    }
+    let mut screen = armed("pp<enter>");
+    assert!(screen.shows(&["loses the leader"]), "the editor's partition is asked about too:\n{}", screen.picture());
+    screen.keys("n3<enter>");
+    assert_eq!(screen.asked().len(), 1);
+}
+
+#[test]
+fn local_cluster_needs_no_confirmation() {
+    for held in [Hosting::InProcess, Hosting::Processes] {
+        let mut view = views::healthy(5);
+        view.session.hosting = held;
+        let mut screen = Screen::new(80, 24, view);
+        screen.keys("3c:crash all<enter>3i1cq");
+        let asked = screen.effects.iter().filter(|effect| matches!(effect, Effect::Ask(_))).count();
+        assert_eq!((asked, screen.effects.last()), (4, Some(&Effect::Quit)));
+    }
+}
+
+#[test]
+fn unarmed_typed_fault_is_sent_without_dialog() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys(":crash leader<enter>");
+    assert_eq!(screen.asked(), [Operation::Crash(Target::Leader)]);
+}
+
+#[test]
+fn confirmation_is_cancelled_if_impact_changes() {
+    let mut screen = armed("3c");
+    let mut view = views::drill();
+    view.nodes.reverse();
+    screen.view(view);
+    screen.keys("n3<enter>");
+    assert_eq!(screen.asked(), [Operation::Crash(n(3))]);
+
+    let mut screen = armed("3c");
+    let mut view = views::drill();
+    view.nodes[2] = views::follower(3);
+    view.nodes[0] = views::leader(1, 5);
+    screen.view(view);
+    screen.keys("n3<enter>");
+    assert_eq!(screen.asked(), []);
+    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.picture());
+
+    let mut screen = armed("3c");
+    screen.view(views::attached());
+    screen.keys("n3<enter>");
+    assert!(screen.asked().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.picture());
+}
+
+#[test]
+fn quit_with_active_faults_offers_to_heal() {
+    for key in ["q", "<ctrl-c>", ":quit<enter>"] {
+        let mut screen = armed(key);
+        assert!(screen.effects.is_empty(), "{key}");
+        assert!(
+            screen.shows(&["(heal all, then quit)"]) && screen.shows(&["it keeps running"]),
+            "{}",
+            screen.picture()
+        );
+        assert!(screen.shows(&["1 active fault from this console"]), "alice's is hers:\n{}", screen.picture());
+        screen.keys("<enter>");
+        assert_eq!(screen.asked(), [Operation::Heal]);
+        answer(&mut screen, 1, Answer::Done(String::from("healed")));
+        assert_eq!(screen.effects, [Effect::Quit], "not before they are healed");
+    }
+    let mut screen = armed("q");
+    screen.keys("<enter>");
+    screen.asked();
+    answer(&mut screen, 1, Answer::Refused { code: RefusalCode::Invalid, why: String::from("not armed") });
+    assert!(screen.effects.is_empty() && screen.shows(&["refused: not armed"]), "{}", screen.picture());
+    let mut screen = armed("q");
+    screen.keys("l<enter>");
+    assert_eq!(screen.effects, [Effect::Quit]);
+    let mut screen = armed("q");
+    screen.keys("c<enter>");
+    assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Browse));
+    let mut screen = armed("q");
+    screen.keys("<ctrl-c>");
+    assert_eq!(screen.effects, [Effect::Quit], "a second Ctrl-C quits");
+}
+
+#[test]
+fn quit_ignores_faults_of_other_consoles() {
+    let mut view = views::drill();
+    view.faults.remove(1);
+    let mut screen = Screen::new(120, 40, view);
+    assert!(screen.shows(&["q quit (the cluster keeps running)"]), "{}", screen.picture());
+    screen.keys("q");
+    assert_eq!(screen.effects, [Effect::Quit]);
+
+    let mut view = views::drill();
+    view.faults.remove(1);
+    view.faults[0].own = true;
+    let mut screen = Screen::new(120, 40, view);
+    screen.keys("q");
+    assert!(screen.effects.is_empty(), "it would end with the console, whatever name it has");
+}
+
+#[test]
+fn node_recovery_is_logged_as_event() {
+    use crate::model::{ClusterEvent, ClusterEventKind};
+    let mut screen = Screen::new(120, 40, views::half_heard());
+    let why = String::from("connection refused");
+    for (number, incarnation) in [
+        (1, RunState::Unreachable { since_us: 0, why }),
+        (2, RunState::Running),
+        (3, RunState::Paused),
+        (4, RunState::Running),
+    ] {
+        let what = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
+        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent { number, at_us: number, what })));
+    }
+    let told: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
+    assert_eq!(told.len(), 4, "{told:?}");
+    assert!(told[0].contains("n5 is unreachable") && told[0].contains("connection refused"));
+    assert_eq!((told[1], told[3]), ("n5 is reachable again", "n5 resumes where it was paused"));
+}
+
+#[test]
+fn text_and_json_status_cover_attached_states() {
+    use crate::cli::lines::{Form, InputLine};
+    let asked = InputLine { line: 1, text: String::from("status") };
+    let commands = crate::machine::default_commands();
+    let status = |form: Form, view| form.answered(&asked, &Answer::Status(std::sync::Arc::new(view)), commands);
+    let said = status(Form::Sentences, views::half_heard());
+    for text in [
+        "n2: last report 3.2s ago",
+        "paused",
+        "n5: unreachable at 10.0.0.5:7300: connection refused",
+        "alarm on n1: clock is 4.1 s ahead",
+    ] {
+        assert!(said.contains(text), "{text} is missing:\n{said}");
+    }
+    let said = status(Form::Sentences, views::drill());
+    assert!(said.contains("fault 1: delay n3>n2 80ms, since 00:31.790, by alice, 41s left"), "{said}");
+    assert!(said.contains("armed: drill for 9m58s more"), "{said}");
+    let never = status(Form::Sentences, views::never_heard());
+    let row = never.lines().find(|line| line.contains("= n5")).unwrap_or_default();
+    assert_eq!(row.matches('–').count(), 7, "{row}");
+    let json = |view| -> serde_json::Value {
+        serde_json::from_str(&status(Form::Json, view)).unwrap_or_else(|error| panic!("{error}"))
+    };
+    let half = &json(views::half_heard())["status"];
+    let cluster = &half["cluster"];
+    assert_eq!((&cluster["hosting"], &cluster["mode"]), (&"attached".into(), &"observe".into()));
+    assert_eq!((&cluster["mode_left_us"], &cluster["alarms"][0]["node"]), (&().into(), &"n1".into()));
+    assert_eq!(
+        (&half["nodes"][3]["run_state"], &half["nodes"][4]["run_state"]),
+        (&"paused".into(), &"unreachable".into())
+    );
+    assert_eq!(half["nodes"][1]["seen_us"], 3_200_000);
+    assert_eq!(half["nodes"][1]["round_trip_us"], 1_760);
+    assert_eq!(half["nodes"][1]["address"], "10.0.0.2:7300");
+    let drill = &json(views::drill())["status"]["cluster"];
+    assert_eq!((&drill["mode"], &drill["mode_left_us"]), (&"drill".into(), &598_000_000.into()));
+    assert_eq!((&drill["faults"][0]["left_us"], &drill["faults"][0]["by"]), (&41_600_000.into(), &"alice".into()));
+    assert_eq!(drill["faults"][1]["by"], serde_json::Value::Null);
+    let never = &json(views::never_heard())["status"]["nodes"][4];
+    assert_eq!((&never["term"], &never["role"], &never["seen_us"]), (&().into(), &().into(), &().into()));
+    for text in views::HOSTILE {
+        for form in [Form::Sentences, Form::Json] {
+            let said = status(form, views::hostile_attached(text));
+            assert!(said.lines().all(crate::util::text::is_safe), "{said:?}");
+        }
+    }
+}
+
+#[test]
+fn missing_capability_is_reported_before_missing_access() {
+    let mut capabilities = views::ALL;
+    capabilities.pause = Can::No("a cluster that runs elsewhere cannot be paused");
+    let mut screen = Screen::with(80, 24, views::attached(), capabilities);
+    screen.keys("P");
+    assert!(screen.shows(&["P: a cluster that runs elsewhere"]), "{}", screen.picture());
+}
+
+#[test]
+fn typing_in_access_field_fills_reason() {
+    let mut screen = Screen::new(80, 24, views::attached());
+    screen.keys("Aadd a key<enter>");
+    let reason = String::from("add a key");
+    assert_eq!(screen.asked(), [Operation::Arm { access: Access::Operator, duration_us: 900_000_000, reason }]);
+    screen.keys("Ahealth<enter>");
+    assert!(
+        matches!(&screen.asked()[..], [Operation::Arm { reason, .. }] if reason == "health"),
+        "{}",
+        screen.picture()
+    );
+}
+
+#[test]
+fn unsupported_actions_have_no_hint_and_short_message() {
+    let mut screen = Screen::with(80, 24, views::drill(), CAPABILITIES);
+    assert!(!screen.shows(&["r restart"]) && screen.shows(&["c crash"]), "{}", screen.picture());
+    for key in ["r", "P", " "] {
+        screen.keys(if key == " " { "<space>" } else { key });
+        assert!(!screen.picture().lines().last().is_some_and(|line| line.contains('…')), "{}", screen.picture());
+    }
+    let mut confirm = armed("3c");
+    assert!(confirm.shows(&["until it is restarted on its own machine"]), "{}", confirm.picture());
+    confirm.keys("<esc>");
+}
+
+#[test]
+fn longer_round_trip_does_not_shift_lines() {
+    let rows = |us| {
+        let mut view = views::attached();
+        for node in &mut view.nodes {
+            node.reach.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
+        }
+        let picture = Screen::new(120, 40, view).picture();
+        picture.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{picture}"))
+    };
+    assert_eq!(rows(900), rows(123_456));
+}
+
+#[test]
+fn paused_cluster_is_not_shown_as_stale() {
+    let mut view = views::half_heard();
+    view.session.hosting = Hosting::Processes;
+    view.stopped = true;
+    let screen = Screen::new(120, 40, view);
+    assert!(!screen.shows(&["stale"]), "{}", screen.picture());
+}

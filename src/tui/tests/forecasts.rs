@@ -1,0 +1,33 @@
+//! Tests of the Forecasts page.
+
+use std::sync::Arc;
+
+use crate::insight::{forecast, judge};
+use crate::model::{ForecastLog, ObservedOutcome, PastForecast, Score, grammar};
+use crate::support::screen::Screen;
+use crate::support::views::healthy;
+
+#[test]
+fn wrong_forecasts_can_be_opened() {
+    let mut view = healthy(5);
+    let past = |number: u64, line: &str, commits: bool| {
+        let forecast = forecast(&view, &grammar::parse(line).expect("the operation should parse"))
+            .expect("the fault should have a forecast");
+        let leader = forecast.leader.filter(|_| commits);
+        let judged = judge(&forecast, ObservedOutcome { leader, commits, waited_us: 0 });
+        PastForecast { number, at_us: number * 1_000_000, forecast, judged: Some(judged) }
+    };
+    let forecasts = vec![past(1, "crash n1", true), past(2, "crash n2", false), past(3, "isolate n4", true)];
+    let score = Score { right: 2, wrong: 1, ..Score::default() };
+    view.forecast_log = Arc::new(ForecastLog { forecasts, score });
+    let mut screen = Screen::new(120, 40, view);
+    screen.keys("gf");
+    for text in ["2 right, 1 wrong", "crash n1: as expected, n3 stayed leader", "crash n2: the forecast was WRONG"] {
+        assert!(screen.shows(&[text]), "{text}:\n{}", screen.picture());
+    }
+    screen.keys("<enter>");
+    assert!(screen.shows(&["expected", "n3 stays leader, writes continue"]), "{}", screen.picture());
+    assert!(!screen.shows(&["isolate n4"]), "{}", screen.picture());
+    screen.keys("<enter>");
+    assert!(screen.shows(&["2 right, 1 wrong"]), "{}", screen.picture());
+}

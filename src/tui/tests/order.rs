@@ -1,0 +1,137 @@
+//! Tests of sorting, filtering and pinning nodes and events.
+
+use crate::model::{ClusterView, RunState};
+use crate::raft::NodeId;
+use crate::support::past;
+use crate::support::screen::Screen;
+use crate::support::views::{busy, change, healthy};
+use crate::tui::filters;
+use crate::tui::panels::nodes::{NodeOrder, sorted_nodes, visible_nodes};
+use crate::tui::state::InputMode;
+
+fn ids(screen: &Screen) -> Vec<u64> {
+    sorted_nodes(&screen.state).iter().map(|node| node.id.0).collect()
+}
+
+/// n3 leads, n2 has not applied everything, n5 is down.
+fn troubled() -> ClusterView {
+    let mut view = healthy(5);
+    change(&mut view.nodes[1], |own| own.status.applied.0 -= 9);
+    view.nodes[1].applied = view.nodes[1].status().map(|status| status.applied);
+    view.nodes[4].run_state = RunState::Crashed { at_us: 0 };
+    view
+}
+
+#[test]
+fn sort_key_cycles_through_id_health_and_lag() {
+    let mut screen = Screen::new(120, 40, troubled());
+    assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
+    screen.keys("os");
+    assert_eq!((screen.state.order, ids(&screen)), (NodeOrder::TroubleFirst, vec![3, 5, 1, 2, 4]));
+    assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.picture());
+    screen.keys("ggj");
+    assert_eq!(screen.state.selected, NodeId(5), "keys follow the order that is shown");
+    screen.keys("os");
+    assert_eq!(ids(&screen)[0], 2);
+    screen.keys("os");
+    assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn leader_row_is_always_visible() {
+    let mut screen = Screen::new(80, 24, healthy(25));
+    for selected in [1, 2, 3, 4, 12, 24, 25] {
+        screen.state.selected = NodeId(selected);
+        for rows in 2..12 {
+            let shown: Vec<_> = visible_nodes(&screen.state, rows).iter().map(|node| node.id.0).collect();
+            assert!(shown.contains(&3) && shown.contains(&selected), "{selected} in {rows} rows: {shown:?}");
+            assert_eq!(shown.len(), rows);
+        }
+    }
+    screen.keys("G");
+    assert!(screen.shows(&["n3", "LEADER"]) && screen.shows(&["n25"]), "{}", screen.picture());
+}
+
+#[test]
+fn node_filter_applies_while_typing_and_esc_clears_it() {
+    let mut screen = Screen::new(120, 40, troubled());
+    screen.keys("/down");
+    assert_eq!(ids(&screen), [5]);
+    screen.keys("<enter>j");
+    assert_eq!((ids(&screen), screen.state.selected), (vec![5], NodeId(5)));
+    assert!(screen.shows(&["Nodes", "/down", "1 of 5"]), "{}", screen.picture());
+    screen.keys("<esc>");
+    assert_eq!(ids(&screen).len(), 5);
+    screen.keys("/follower<esc>");
+    assert!(matches!(screen.state.mode, InputMode::Browse));
+    assert_eq!(ids(&screen).len(), 5, "a filter that was given up does nothing");
+}
+
+#[test]
+fn event_navigation_follows_filter() {
+    let mut screen = Screen::new(120, 40, busy()).story();
+    let all = screen.state.events.lines.len();
+    screen.keys("E<tab><tab>/APPLIES k9<enter>");
+    assert!(screen.shows(&["What happened", "/APPLIES k9"]), "{}", screen.picture());
+    assert!(screen.shows(&["SET k9 v9"]) && !screen.shows(&["SET k8 v8"]) && !screen.shows(&["commits up to"]));
+    screen.keys("<esc>/applies<enter>jjj<enter>");
+    let InputMode::Detail { .. } = screen.state.mode else { panic!("{:?}", screen.state.mode) };
+    assert!(screen.shows(&["applies entry 129"]), "the third that is shown: {}", screen.picture());
+    screen.keys("<esc>GG");
+    let at = screen.state.events.at.expect("an event should be selected");
+    assert!(screen.state.events.line(at.selected).is_some_and(|line| line.text.contains("applies")));
+    screen.keys("<esc><esc>");
+    assert_eq!((screen.state.events.lines.len(), screen.state.filters.events.as_str()), (all, ""));
+}
+
+#[test]
+fn wide_header_shows_throughput_chart() {
+    let mut view = past::lived();
+    view.session.hosting = crate::model::Hosting::Attached;
+    let wide = Screen::new(200, 60, view.clone());
+    assert!(wide.shows(&["writes work", "last 60 s ", "/s p50 31ms p99 48ms"]), "{}", wide.picture());
+    let small = Screen::new(80, 24, view);
+    assert!(!small.shows(&["last 60 s"]), "{}", small.picture());
+    assert!(!Screen::new(200, 60, crate::support::views::attached()).shows(&["last 60 s"]), "nothing was seen yet");
+}
+
+#[test]
+fn chosen_columns_appear_in_given_order() {
+    let heading = |width: u16, columns: &[&str]| {
+        let mut screen = Screen::new(width, 24, crate::support::views::attached());
+        screen.state.columns = columns.iter().map(ToString::to_string).collect();
+        let line = screen.picture().lines().nth(3).expect("there is a heading").replace('/', " ");
+        line.split_whitespace()
+            .skip(2)
+            .collect::<Vec<_>>()
+            .join("-")
+            .replace("applied", "apply")
+            .replace("-per-s", "")
+            .replace("timeout", "timer")
+    };
+    assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
+    // The last two exist only for other engines.
+    let [all @ .., "database", "reads"] = filters::COLUMNS else { panic!("the columns have changed") };
+    assert_eq!(heading(300, &all), all.join("-"));
+    assert_eq!(heading(300, &[]), all.join("-"), "no column lacks a name");
+    assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");
+}
+
+#[test]
+fn pins_stay_on_top_when_scrolling_and_filtering() {
+    let mut screen = Screen::new(120, 40, healthy(25)).story();
+    let rows = |screen: &Screen| visible_nodes(&screen.state, 4).iter().map(|node| node.id.0).collect::<Vec<_>>();
+    screen.keys("7*G");
+    assert_eq!(rows(&screen), [7, 3, 24, 25]);
+    screen.keys("/n12<enter>");
+    assert_eq!(rows(&screen), [7, 12]);
+    assert!(screen.shows(&["pinned n7"]), "{}", screen.picture());
+    screen.state.selected = NodeId(7);
+    assert_eq!(rows(screen.keys("*")), [12]);
+
+    screen.keys("E<tab><tab>*/nothing-has-this<enter>");
+    let pinned: String =
+        screen.state.events.lines.back().expect("the event log should not be empty").text.chars().take(20).collect();
+    assert!(screen.shows(&[&pinned]), "{}", screen.picture());
+    assert!(!screen.keys("*").shows(&[&pinned]));
+}

@@ -1,0 +1,253 @@
+//! Tests of the detail pages, the help and the log pane.
+
+use super::snapshot;
+use crate::insight::logs::{Cell, cell};
+use crate::model::observation::LinkState;
+use crate::model::{Answer, ClusterView, LinkRule, Links, Observation, RunState};
+use crate::node::ClientOutcome;
+use crate::raft::{Index, LogPosition, NodeId, Term};
+use crate::support::probes::{probe, silence};
+use crate::support::screen::Screen;
+use crate::support::views;
+use crate::tui::elements::Pane;
+use crate::tui::panels::log::LogScroll;
+use crate::tui::theme::Depth;
+
+/// Returns a cluster with a one-way cut, a delay, a lossy link, and a link that is broken without
+/// an injected fault.
+fn troubled_links() -> ClusterView {
+    let mut view = views::healthy(5);
+    probe(&mut view);
+    silence(&mut view, 1, 2, 12_000_000);
+    silence(&mut view, 4, 5, 8_000_000);
+    silence(&mut view, 5, 4, 8_000_000);
+    view.nodes[2].surroundings.links[0].lost_from.lost = 6;
+    let one = |from, to| Links::One { from: NodeId(from), to: NodeId(to) };
+    view.links = vec![
+        LinkState { links: one(1, 2), rule: LinkRule::Cut { kind: None } },
+        LinkState { links: one(3, 5), rule: LinkRule::Delay { delay_us: 80_000, jitter_us: 0 } },
+    ];
+    view
+}
+
+#[test]
+fn links_page_matches_snapshots() {
+    for (width, height) in [(80, 24), (120, 40)] {
+        let mut screen = Screen::new(width, height, troubled_links());
+        screen.keys("gk");
+        snapshot(&format!("links_{width}x{height}"), &screen.picture());
+    }
+    let mut screen = Screen::new(80, 24, views::healthy(25));
+    screen.keys("gk");
+    snapshot("links_of_many_80x24", &screen.picture());
+}
+
+/// Returns a cluster in which a stale leader's log diverges at index 123, and the current leader's
+/// log ends at `end`.
+fn long_partition(end: u64) -> ClusterView {
+    let mut view = views::partitioned();
+    for node in &mut view.nodes[2..] {
+        views::change(node, |own| {
+            (own.status.last, own.status.commit) = (LogPosition::new(end, 7), Index(end));
+            (own.status.durable, own.status.applied) = (Index(end), Index(end));
+        });
+    }
+    view
+}
+
+#[test]
+fn conflict_stays_visible_while_following_log() {
+    let screen = Screen::new(120, 40, long_partition(500));
+    assert!(screen.shows(&["n1", "!6!", "…"]) && screen.shows(&["123", "126", "500"]), "{}", screen.picture());
+
+    snapshot("log_conflict_120x40", &screen.picture());
+    snapshot("log_conflict_80x24", &Screen::new(80, 24, long_partition(500)).picture());
+}
+
+#[test]
+fn log_indexes_are_not_truncated() {
+    let screen = Screen::new(120, 40, long_partition(23_694));
+    let picture = screen.picture();
+    let heads = picture
+        .lines()
+        .skip_while(|line| !line.contains("─ Log "))
+        .nth(1)
+        .expect("the log pane should have an index row");
+    let numbers: Vec<u64> = heads.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+    assert!(numbers.contains(&23_694) && numbers.iter().all(|index| *index <= 126 || *index > 23_600), "{heads}");
+}
+
+#[test]
+fn next_entry_key_jumps_between_conflicts() {
+    let mut screen = Screen::new(120, 40, long_partition(500));
+    screen.keys("<tab>e");
+    assert_eq!((screen.state.entry, screen.state.selected), (Some(Index(123)), NodeId(1)), "{}", screen.picture());
+    screen.keys("e");
+    assert_eq!((screen.state.entry, screen.state.selected), (Some(Index(123)), NodeId(2)));
+    screen.keys("<enter>");
+    assert!(screen.shows(&["Entry 123"]) && screen.shows(&["n1", "in conflict"]), "{}", screen.picture());
+    snapshot("entry_in_conflict_120x40", &screen.picture());
+    // After scrolling past the conflict, an arrow at the edge points to it.
+    screen.keys("<esc>F");
+    screen.state.log = LogScroll::From(Index(300));
+    assert!(screen.shows(&["n1", "‹"]), "{}", screen.picture());
+    let mut calm = Screen::new(120, 40, views::healthy(3));
+    calm.keys("<tab>e");
+    assert!(calm.shows(&["no entry is missing, uncommitted or in conflict"]), "{}", calm.picture());
+}
+
+#[test]
+fn follower_log_is_capped_at_leaders_report() {
+    let mut view = views::healthy(3);
+    views::change(&mut view.nodes[0], |own| {
+        own.status.last = LogPosition::new(140, 7);
+        (own.status.commit, own.status.applied) = (Index(140), Index(140));
+    });
+    let leader = view.leader();
+    assert_eq!(cell(&view.nodes[0], leader, Index(131)), Cell::Applied(7));
+    assert_eq!(cell(&view.nodes[0], leader, Index(132)), Cell::Missing);
+    // A node in a different term shows its whole log.
+    let mut view = view.clone();
+    views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
+    assert_eq!(cell(&view.nodes[0], view.leader(), Index(132)), Cell::Applied(7));
+}
+
+#[test]
+fn clients_page_shows_unknown_outcome_as_open_bar() {
+    let mut screen = Screen::new(120, 40, views::healthy(3));
+    screen.keys("sSET a 1<enter>sSET b 2<enter>RGET a<enter>");
+    let unknown = Answer::Client {
+        outcome: ClientOutcome::Unknown { reason: "the leader failed".into() },
+        node: None,
+        took_us: 400_000,
+    };
+    let answers = [views::applied_answer(b"OK", 31_000), unknown, views::value_answer(b"1", 900_000)];
+    for (id, answer) in (1..).zip(answers) {
+        screen.observe(Observation::Answered { id, answer });
+    }
+    screen.keys("<esc>gw");
+    assert!(
+        screen.shows(&["SET b 2", "?", "unknown"]) && screen.shows(&["SET a 1", "ok 31ms"]),
+        "{}",
+        screen.picture()
+    );
+    assert!(screen.shows(&["linearizable: so far"]), "{}", screen.picture());
+    snapshot("clients_120x40", &screen.picture());
+}
+
+#[test]
+fn node_page_scrolls_to_all_reported_values() {
+    let mut view = views::healthy(3);
+    probe(&mut view);
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys("3<enter>");
+    assert!(screen.shows(&["more: PgDn"]), "{}", screen.picture());
+    let mut seen = String::new();
+    for _ in 0..6 {
+        seen += &screen.picture();
+        screen.keys("<pgdn>");
+    }
+    for wanted in ["reported", "voters n1 n2 n3", "waiting", "entries up to version", "last known", "probes"] {
+        assert!(seen.contains(wanted), "{wanted}: {seen}");
+    }
+}
+
+#[test]
+fn help_finds_operations_symbols_and_terms() {
+    let found = |typed: &str, wanted: &[&str]| {
+        let mut screen = Screen::new(120, 40, views::healthy(3));
+        screen.keys(&format!("?{typed}"));
+        assert!(screen.shows(wanted), "{typed}: {}", screen.picture());
+        screen
+    };
+    found("disk", &["slow-disk NODE", "delay each disk write"]);
+    found("cut", &["cut LINKS"]);
+    found("cut", &["Operations, typed after :"]);
+    found("quarantine", &["Symbols"]);
+    found("quorum", &["Glossary"]);
+    let mut screen = found("loss", &["loss LINKS PERCENT"]);
+    while !screen.shows(&["▶", "loss LINKS"]) {
+        screen.keys("<down>");
+    }
+    screen.keys("<enter>n2 20%<enter>");
+    assert_eq!(screen.asked().len(), 1);
+}
+
+#[test]
+fn heal_answer_lists_nodes_that_are_still_stopped() {
+    let mut view = views::healthy(5);
+    view.nodes[4].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[3].run_state = RunState::Halted { why: String::from("the disk failed: replace it") };
+    let mut screen = Screen::new(120, 40, view);
+    screen.keys("H");
+    screen.observe(Observation::Answered { id: 1, answer: Answer::Done(String::from("healed")) });
+    assert!(
+        screen.shows(&["n4 is still halted: r restarts it; n5 is still down: r restarts it"]),
+        "{}",
+        screen.picture()
+    );
+    assert!(screen.shows(&["? help", "q quit"]), "{}", screen.picture());
+    assert!(screen.shows(&["n4", "HALTED", "the disk failed: replace it"]), "{}", screen.picture());
+    assert!(!screen.shows(&["no faults"]), "{}", screen.picture());
+    assert_eq!(screen.state.focus, Pane::Nodes);
+}
+
+type View = fn() -> ClusterView;
+
+/// The monochrome snapshots show that no state is indicated by color alone.
+#[test]
+fn detail_pages_match_snapshots() {
+    let pages: [(&str, &str, View); 9] = [
+        ("why", "w", views::partitioned),
+        ("why_a_link", "gkw", troubled_links),
+        ("links", "gk", troubled_links),
+        ("forecasts", "gf", views::busy),
+        ("safety", "gs", views::busy),
+        ("entry", "<tab>ll<enter>", views::partitioned),
+        ("clients", "gw", views::busy),
+        ("messages", "gm", views::election),
+        ("inspector", "<enter>", views::busy),
+    ];
+    for (name, keys, view) in pages {
+        for (width, height) in [(80, 24), (120, 40), (200, 60)] {
+            let mut screen = Screen::new(width, height, view()).story();
+            screen.keys(keys);
+            snapshot(&format!("page_{name}_{width}x{height}"), &screen.picture());
+        }
+        for (theme, depth, end) in [("default", Depth::Mono, "mono"), ("light", Depth::True, "light")] {
+            let mut screen = Screen::new(80, 24, view()).story().theme(theme, depth);
+            screen.keys(keys);
+            snapshot(&format!("page_{name}_80x24_{end}"), &screen.picture_and_styles());
+        }
+    }
+}
+
+/// An entry's timestamps are those of the first leader report that includes each step.
+#[test]
+fn entry_page_shows_when_each_node_persisted_it() {
+    let mut view = views::healthy(3);
+    let leader = view.leader().expect("the cluster should have a leader").id;
+    let end = view.leader().and_then(|leader| leader.last).expect("the leader should have a log").index.0;
+    let mut screen = Screen::new(120, 40, view.clone());
+    let mut report = |view: &mut ClusterView, at_us: u64, last: u64, durable: u64, matched: u64| {
+        view.now_us = at_us;
+        let node = view.nodes.iter_mut().find(|node| node.id == leader).expect("the leader should be a member");
+        node.reported_us = at_us;
+        views::change(node, |own| {
+            own.status.last.index = Index(last);
+            own.status.durable = Index(durable);
+            for peer in &mut own.status.peers {
+                peer.match_index = Index(matched);
+            }
+        });
+        screen.view(view.clone());
+    };
+    report(&mut view, 61_000_000, end + 1, end, end);
+    report(&mut view, 61_100_000, end + 1, end + 1, end);
+    report(&mut view, 61_200_000, end + 1, end + 1, end + 1);
+    screen.state.entry = Some(Index(end + 1));
+    screen.keys("<tab><enter>");
+    let picture = screen.picture();
+    assert!(screen.shows(&["times", "proposed 01:01.000"]), "{picture}");
+    assert!(screen.shows(&["on disk", &format!("{leader} by 01:01.100"), "by 01:01.200"]), "{picture}");
+}

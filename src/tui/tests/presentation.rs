@@ -1,0 +1,152 @@
+//! Tests of presentation mode.
+
+use crate::drill::scene::{Scene, file};
+use crate::model::{Answer, ClusterView, Observation, Operation, RunState, Target};
+use crate::raft::{NodeId, Role, Term};
+use crate::support::screen::Screen;
+use crate::support::views;
+use crate::tui::effect::Effect;
+use crate::tui::panels::presentation::Presentation;
+
+const SCENE: &str = r#"[scene]
+title = "Lose the leader"
+paper = "§5.2"
+
+[[step]]
+say = "{s1} leads."
+
+[[step]]
+ask = "{s1} crashes. Who leads next?"
+say = "{s1} has crashed."
+notes = "Look at the bars."
+run = ["crash s1"]
+until = ["leaders == 1", "leader != s1"]
+then = "{leader} leads term {term}."
+"#;
+
+fn scenes(count: usize) -> Vec<Scene> {
+    vec![file::parse(SCENE).expect("the scene should parse"); count]
+}
+
+/// Returns a cluster without faults or load, in which n3 leads.
+fn healthy_cluster() -> ClusterView {
+    let mut view = views::healthy(5);
+    view.load = None;
+    view.version = 1;
+    view
+}
+
+fn presenting(width: u16, height: u16) -> Screen {
+    let mut screen = Screen::new(width, height, healthy_cluster());
+    screen.state.stage = Presentation::begin(scenes(2));
+    screen.view(healthy_cluster());
+    screen.view(healthy_cluster());
+    screen.view(ClusterView { version: 2, ..healthy_cluster() });
+    screen
+}
+
+/// Returns a cluster in which n3 is down and n4 has taken over.
+fn after_the_crash() -> ClusterView {
+    let mut view = ClusterView { version: 9, ..healthy_cluster() };
+    for node in &mut view.nodes {
+        (node.leader, node.term) = (Some(NodeId(4)), Some(Term(8)));
+        node.role = Some(if node.id == NodeId(4) { Role::Leader } else { Role::Follower });
+    }
+    view.nodes[2].run_state = RunState::Crashed { at_us: 0 };
+    view
+}
+
+#[test]
+fn advancing_runs_scene_steps_and_scores_guess() {
+    let mut screen = presenting(80, 24);
+    assert!(screen.shows(&["1/2", "Lose the leader", "PgDn: next"]), "{}", screen.picture());
+    assert!(screen.shows(&["n3 leads."]), "{}", screen.picture());
+    screen.keys("<pgdn>");
+    assert!(screen.shows(&["n3 crashes. Who leads next?"]) && screen.shows(&["1 n1", "5 n5", "0 nobody"]));
+    assert_eq!(screen.asked(), [], "waiting for the audience first");
+    screen.keys("9").keys("4");
+    assert!(screen.shows(&["You say: n4"]), "{}", screen.picture());
+    screen.keys("<pgdn>");
+    assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(3)))]);
+    let id = screen.state.next_id - 1;
+    screen.observe(Observation::Answered { id, answer: Answer::Done("n3 crashed".into()) });
+    // A view from before the crash must not complete the step.
+    screen.view(ClusterView { version: 3, ..healthy_cluster() });
+    screen.keys("<pgdn>");
+    assert!(screen.shows(&["not yet", "leader != n3"]), "{}", screen.picture());
+    screen.view(after_the_crash());
+    assert!(screen.shows(&["n4 leads term 8."]) && screen.shows(&["You said n4"]), "{}", screen.picture());
+    assert!(screen.shows(&["guesses 1 of 1"]), "{}", screen.picture());
+}
+
+#[test]
+fn speaker_notes_are_written_but_not_displayed() {
+    let mut screen = presenting(80, 24);
+    screen.keys("<pgdn>");
+    let notes =
+        screen.effects.iter().rev().find_map(|effect| if let Effect::Notes(text) = effect { Some(text) } else { None });
+    let notes = notes.expect("speaker notes should be written");
+    assert!(notes.contains("Look at the bars.") && notes.contains("Next scene: Lose the leader"), "{notes}");
+    assert!(!screen.shows(&["Look at the bars."]));
+}
+
+#[test]
+fn speaker_can_skip_stuck_step_and_go_back() {
+    let mut screen = presenting(80, 24);
+    screen.keys("<pgdn><pgdn>");
+    assert_eq!(screen.asked().len(), 1);
+    // The crash is never answered.
+    screen.keys("<pgdn>");
+    assert!(screen.shows(&["not yet"]), "{}", screen.picture());
+    screen.keys("<pgdn>");
+    assert!(screen.shows(&["2/2"]), "{}", screen.picture());
+    // The cluster is repaired before a scene starts.
+    screen.view(ClusterView { version: 10, stopped: true, ..after_the_crash() });
+    screen.keys("<pgup>");
+    assert!(screen.shows(&["1/2"]), "{}", screen.picture());
+    assert_eq!(screen.asked(), [Operation::Resume]);
+}
+
+#[test]
+fn esc_shows_dashboard_and_f5_resumes_scenes() {
+    let mut screen = presenting(120, 40);
+    screen.keys("<esc>");
+    assert!(screen.shows(&["What happened"]) && !screen.shows(&["PgDn: next"]), "{}", screen.picture());
+    screen.keys("<f5>");
+    assert!(screen.shows(&["PgDn: next"]), "{}", screen.picture());
+    // Other keys work as they do on the main screen.
+    screen.keys("2c");
+    assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(2)))]);
+    let mut plain = Screen::new(120, 40, healthy_cluster());
+    plain.keys("<f5>");
+    assert!(plain.shows(&["raft-tui --present"]), "{}", plain.picture());
+}
+
+#[test]
+#[ignore = "slow"]
+fn presentation_draws_at_every_size() {
+    let mut screen = presenting(80, 24);
+    screen.keys("<pgdn>");
+    for ascii in [false, true] {
+        screen.state.ascii = ascii;
+        for (width, height) in
+            (1..=220).step_by(7).flat_map(|width| (1..=70).step_by(3).map(move |height| (width, height)))
+        {
+            (screen.state.width, screen.state.height) = (width, height);
+            assert_eq!(screen.buffer().area.width, width);
+            assert!(!ascii || screen.picture().is_ascii(), "{}", screen.picture());
+        }
+    }
+}
+
+#[test]
+fn log_scene_shows_all_logs_on_small_screens() {
+    let scene = file::parse(&SCENE.replace("[scene]", "[scene]\nlogs = true")).expect("the scene should parse");
+    for (width, height) in [(80, 24), (100, 30), (120, 36), (200, 60)] {
+        let mut screen = Screen::new(width, height, healthy_cluster());
+        screen.state.stage = Presentation::begin(vec![scene.clone()]);
+        screen.view(healthy_cluster());
+        assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.picture());
+        assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.picture());
+    }
+}

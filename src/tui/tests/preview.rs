@@ -1,0 +1,97 @@
+//! Tests of the preview dialog for single-key faults on attached clusters.
+
+use crate::model::{LinkRule, LinkState, Links, Operation, RunState, Target};
+use crate::raft::NodeId;
+use crate::support::screen::Screen;
+use crate::support::views;
+use crate::tui::event::UiEvent;
+use crate::tui::panels::dialog::Dialog;
+use crate::tui::state::InputMode;
+
+fn n(number: u64) -> Target {
+    Target::Node(NodeId(number))
+}
+
+/// Returns a dashboard armed for a drill, after pressing `script` and waiting until dialogs accept
+/// keys.
+fn armed(script: &str) -> Screen {
+    let mut screen = Screen::new(80, 24, views::drill());
+    screen.keys(script);
+    screen.at(1_000);
+    screen
+}
+
+#[test]
+fn fault_key_shows_preview_until_enter() {
+    for (keys, operation, words) in [
+        ("1c", Operation::Crash(n(1)), ["crash n1", "1 of 5 nodes", "until it is restarted"]),
+        ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
+    ] {
+        let mut screen = armed(keys);
+        assert_eq!(screen.asked(), []);
+        let picture = screen.picture();
+        for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 stays leader, writes continue"]) {
+            assert!(picture.contains(text), "{keys}: {text} is missing:\n{picture}");
+        }
+        // Repeating the key, pressing a choice key or pasting must not confirm the fault.
+        screen.keys("ciyd ");
+        screen.event(UiEvent::Paste(String::from("\n")));
+        screen.at(2_000);
+        assert!(
+            screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(Dialog::Preview(_))),
+            "{keys}"
+        );
+        screen.keys("<enter>");
+        assert_eq!(screen.asked(), [operation]);
+        for close in ["<esc>", "q", "<ctrl-c>"] {
+            let mut screen = armed(keys);
+            screen.keys(close);
+            assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Browse), "{close}");
+        }
+    }
+    let mut screen = Screen::new(80, 24, views::drill());
+    screen.at(5_000);
+    screen.keys("1c<enter><esc>");
+    screen.at(5_199);
+    screen.keys("<enter><esc>");
+    assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(_)), "too soon");
+    screen.at(5_200);
+    screen.keys("<enter>");
+    assert_eq!(screen.asked(), [Operation::Crash(n(1))]);
+}
+
+#[test]
+fn preview_forecast_updates_with_cluster() {
+    let mut screen = armed("1c");
+    assert!(screen.shows(&["writes continue"]), "{}", screen.picture());
+    let mut view = views::drill();
+    for place in [1, 3] {
+        view.nodes[place].run_state = RunState::Crashed { at_us: 0 };
+    }
+    screen.view(view);
+    assert!(!screen.shows(&["writes continue"]), "only two of five would be left:\n{}", screen.picture());
+}
+
+#[test]
+fn previewed_fault_is_cancelled_if_cluster_changes() {
+    let mut screen = armed("1c");
+    let mut view = views::drill();
+    view.nodes[2] = views::follower(3);
+    view.nodes[0] = views::leader(1, 5);
+    screen.view(view);
+    screen.keys("<enter>");
+    assert_eq!(screen.asked(), []);
+    assert!(screen.shows(&["the cluster has changed, nothing was done"]), "{}", screen.picture());
+    let mut screen = armed("1c");
+    screen.view(views::attached());
+    screen.keys("<enter>");
+    assert!(screen.asked().is_empty() && screen.shows(&["no longer armed"]), "{}", screen.picture());
+    // Repairs need no confirmation.
+    let mut view = views::drill();
+    let cut = |to| LinkState { links: Links::Between(NodeId(2), NodeId(to)), rule: LinkRule::Cut { kind: None } };
+    view.links = [1, 3, 4, 5].map(cut).to_vec();
+    let mut screen = Screen::new(80, 24, view);
+    screen.keys("2irH");
+    let mended = [Operation::HealLinks(Links::Of(NodeId(2))), Operation::Restart(n(2)), Operation::Heal];
+    assert_eq!(screen.asked(), mended);
+}

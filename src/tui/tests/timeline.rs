@@ -1,0 +1,87 @@
+//! Tests of the timeline's rendering and navigation.
+
+use super::snapshot;
+use crate::support::past::lived;
+use crate::support::screen::Screen;
+use crate::tui::elements::Pane;
+use crate::tui::panels::timeline::Timeline;
+use crate::tui::state::InputMode;
+use crate::tui::theme::Depth;
+
+fn opened(width: u16, height: u16, keys: &str) -> Screen {
+    let mut screen = Screen::new(width, height, lived());
+    screen.view(lived());
+    screen.keys("gt").keys(keys);
+    screen
+}
+
+fn timeline(screen: &Screen) -> Timeline {
+    let InputMode::Timeline(open) = screen.state.mode else { panic!("{:?}", screen.state.mode) };
+    open
+}
+
+#[test]
+fn timeline_matches_snapshots() {
+    for (width, height) in [(80, 24), (120, 40), (200, 60)] {
+        snapshot(&format!("timeline_{width}x{height}"), &opened(width, height, "").picture());
+    }
+    let mut ascii = Screen::new(80, 24, lived()).theme("default", Depth::Mono);
+    ascii.keys("oggt");
+    snapshot("timeline_80x24_mono_ascii", &ascii.picture_and_styles());
+    assert!(ascii.picture().is_ascii(), "{}", ascii.picture());
+    let mut light = Screen::new(80, 24, lived()).theme("light", Depth::True);
+    light.view(lived());
+    light.keys("gt");
+    snapshot("timeline_80x24_light", &light.picture_and_styles());
+    snapshot("timeline_before_120x40", &opened(120, 40, "-<pgup><pgup>m").picture());
+}
+
+#[test]
+fn lanes_show_terms_faults_and_outages() {
+    let screen = opened(200, 60, "");
+    for texts in [
+        &["term", "t7", "t8"][..],
+        &["faults", "n1 crashed", "delay n3>n5 80ms", "slow-disk n2 200ms"],
+        &["verdict", "ok", "ok"],
+        &["marks", "stopped"],
+        &["now", "n3 leads term 8", "writes ok"],
+    ] {
+        assert!(screen.shows(texts), "{texts:?}\n{}", screen.picture());
+    }
+}
+
+#[test]
+fn cursor_moves_marks_and_jumps_to_events() {
+    let mut screen = opened(120, 40, "");
+    assert_eq!(timeline(&screen).at_us, None, "it follows the present");
+    screen.keys("<left><left>");
+    assert_eq!(timeline(&screen).at_us, Some(290_000_000), "a step is a sixtieth of five minutes");
+    screen.keys("+<left>");
+    assert_eq!(timeline(&screen).at_us, Some(289_000_000), "and of a minute");
+    screen.keys("m<right>m");
+    assert_eq!(screen.state.marks, [(1, 289_000_000), (2, 290_000_000)]);
+    assert!(screen.shows(&["marks", "m1"]), "{}", screen.picture());
+    screen.keys("--<pgup>");
+    let (from_us, to_us) = timeline(&screen).window(300_000_000);
+    let at_us = timeline(&screen).at_us.expect("the cursor should be set");
+    assert!(from_us <= at_us && at_us <= to_us && to_us - from_us == 900_000_000, "{from_us} {at_us} {to_us}");
+    assert!(screen.shows(&["before attaching"]), "{}", screen.picture());
+    screen.keys("<pgup><pgup><pgup>");
+    assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");
+    assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.picture());
+    screen.keys("<enter>");
+    assert_eq!(screen.state.focus, Pane::Events);
+    let selected = screen.state.events.at.and_then(|at| screen.state.events.line(at.selected));
+    assert!(selected.is_some_and(|line| line.earlier && line.text.contains("starts an election")), "{selected:?}");
+    screen.keys("gt<left>F");
+    assert_eq!(timeline(&screen).at_us, None);
+    screen.keys("<esc>");
+    assert!(matches!(screen.state.mode, InputMode::Browse));
+}
+
+#[test]
+fn keys_of_the_main_screen_work_from_the_timeline() {
+    let mut screen = opened(80, 24, "");
+    screen.keys("w");
+    assert!(matches!(screen.state.mode, InputMode::Detail { .. }), "{:?}", screen.state.mode);
+}

@@ -1,0 +1,215 @@
+//! Tests of how cluster events update the state and trigger redraws.
+
+use std::sync::Arc;
+
+use crate::machine::StateMachine as _;
+use crate::model::grammar::Grammar;
+use crate::model::{Answer, ClusterEvent, ClusterEventKind, Observation, Operation, Pace, RefusalCode};
+use crate::raft::{self, Cause, EventKind, Index, NodeId, Term};
+use crate::support::screen::Screen;
+use crate::support::second_machine::Ledger;
+use crate::support::views;
+use crate::tui::command::{line, next_pace, usage};
+use crate::tui::event::UiEvent;
+use crate::tui::event_log::MAX_EVENTS;
+
+fn applied(number: u64, at_us: u64) -> Observation {
+    let what = ClusterEventKind::Applied {
+        node: NodeId(3),
+        index: Index(number),
+        after: Index::ZERO,
+        command: format!("SET k{number} v"),
+    };
+    Observation::Event(Arc::new(ClusterEvent { number, at_us, what }))
+}
+
+fn fault_event(number: u64, what: &str) -> Observation {
+    let what = ClusterEventKind::Faults { what: what.to_owned() };
+    Observation::Event(Arc::new(ClusterEvent { number, at_us: number * 1_000_000, what }))
+}
+
+#[test]
+fn idle_cluster_is_not_redrawn() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.state.dirty = false;
+    let mut later = views::healthy(5);
+    later.version += 1;
+    later.real_us += 40_000;
+    later.now_us += 8_000;
+    screen.view(later.clone());
+    assert!(!screen.state.dirty, "nothing that is drawn has changed");
+    screen.at(400);
+    assert!(!screen.state.dirty);
+    screen.at(3_001);
+    assert!(screen.state.dirty, "without new views, the ages on the screen still advance");
+    screen.state.dirty = false;
+    views::change(&mut later.nodes[0], |own| own.status.election_elapsed += 1);
+    screen.view(later.clone());
+    assert!(screen.state.dirty, "timers trigger a redraw in slow motion");
+
+    later.pace = Pace::REAL;
+    screen.view(later.clone());
+    screen.state.dirty = false;
+    views::change(&mut later.nodes[0], |own| own.status.election_elapsed += 1);
+    screen.view(later.clone());
+    assert!(!screen.state.dirty, "timers at real pace wait for the next second");
+    views::change(&mut later.nodes[0], |own| own.status.last.index.0 += 1);
+    screen.view(later);
+    assert!(screen.state.dirty);
+}
+
+#[test]
+fn downtime_advances_between_views() {
+    let mut view = views::busy();
+    view.session.hosting = crate::model::Hosting::Attached;
+    let mut screen = Screen::new(80, 24, view);
+    assert!(screen.shows(&["n5", "DOWN 12s"]));
+    screen.at(3_000);
+    assert!(screen.shows(&["n5", "DOWN 15s"]), "{}", screen.picture());
+}
+
+#[test]
+fn load_events_merge_into_one_line() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.observe(fault_event(1, "n3>n2 is delayed"));
+    for number in 0..500 {
+        screen.observe(applied(number, 1_000_000 + number * 50_000));
+    }
+    assert_eq!(screen.state.events.lines.len(), 2);
+    assert!(!screen.shows(&["entry 499"]), "a routine event is not a milestone");
+    assert!(
+        screen.keys("E").shows(&["entry 499", "x500"]) && screen.shows(&["n3>n2 is delayed"]),
+        "{}",
+        screen.picture()
+    );
+    screen.observe(applied(500, 60_000_000));
+    assert_eq!(screen.state.events.lines.len(), 3, "a single command has its own line");
+}
+
+#[test]
+fn full_event_log_drops_oldest_lines() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    for number in 0..MAX_EVENTS as u64 + 10 {
+        screen.observe(fault_event(number, "something"));
+    }
+    assert_eq!(screen.state.events.lines.len(), MAX_EVENTS);
+    assert_eq!(screen.state.events.lines.front().map(|line| line.serial), Some(10));
+    assert_eq!(screen.state.events.line(10).map(|line| line.serial), Some(10));
+    assert_eq!(screen.state.events.line(9), None);
+}
+
+#[test]
+fn refusal_is_shown_with_reason() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.keys("1r");
+    let why = String::from("n1 runs already");
+    screen.observe(Observation::Answered { id: 1, answer: Answer::Refused { code: RefusalCode::Invalid, why } });
+    assert!(screen.shows(&["restart n1", "refused", "n1 runs already"]), "{}", screen.picture());
+    assert!(screen.state.asked.is_empty());
+}
+
+#[test]
+fn answer_to_unknown_request_is_ignored() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.observe(views::applied());
+    assert!(screen.state.events.lines.is_empty());
+}
+
+#[test]
+fn header_shows_ended_cluster() {
+    let mut screen = Screen::new(80, 24, views::healthy(5));
+    screen.event(UiEvent::ClusterGone);
+    assert!(screen.shows(&["CLUSTER ENDED"]), "{}", screen.picture());
+}
+
+#[test]
+fn header_distinguishes_paused_from_slowed() {
+    assert!(Screen::new(80, 24, views::stopped()).shows(&["PAUSED"]));
+    assert!(Screen::new(80, 24, views::busy()).shows(&["speed 1/5x"]));
+}
+
+#[test]
+fn pace_steps_range_from_hundredth_to_real_time() {
+    use crate::model::Pace;
+    let mut pace = Pace::REAL;
+    let mut steps = Vec::new();
+    while let Some(slower) = next_pace(pace, false) {
+        steps.push(slower.real);
+        pace = slower;
+    }
+    assert_eq!(steps, [2, 5, 10, 20, 50, 100]);
+    assert_eq!(next_pace(Pace { cluster: 1, real: 7 }, true), Some(Pace { cluster: 1, real: 5 }));
+    assert_eq!(next_pace(Pace { cluster: 2, real: 1 }, true), None);
+}
+
+#[test]
+fn submit_prompt_uses_state_machines_syntax() {
+    let mut screen = Screen::new(80, 24, views::healthy(3));
+    screen.state.grammar = Grammar::new(Ledger::default().commands());
+    screen.keys("s");
+    assert!(screen.shows(&["-30"]), "{}", screen.picture());
+    screen.keys("12<enter>");
+    let command = bytes::Bytes::copy_from_slice(&12_i64.to_le_bytes());
+    assert_eq!(screen.asked(), [Operation::Submit { command, via: None }]);
+}
+
+#[test]
+fn echoed_operations_parse_back() {
+    let grammar = Grammar::default();
+    let echoed = |operation: &Operation| line(grammar, operation);
+    let partition = echoed(&Operation::Partition(vec![vec![NodeId(1), NodeId(2)], vec![NodeId(3)]]));
+    assert_eq!(grammar.parse(&partition).ok().as_ref().map(echoed), Some(partition));
+    assert_eq!(usage(grammar, "load st").map(|(how, _)| how), Some("load stop"));
+    assert_eq!(usage(grammar, ""), None);
+}
+
+#[test]
+fn repeated_election_attempts_merge_into_one_line() {
+    let of = |node, number: u64, at_us, cause, kind| {
+        let what = ClusterEventKind::Node { node: NodeId(node), event: raft::Event { term: Term(7), cause, kind } };
+        Observation::Event(Arc::new(ClusterEvent { number, at_us, what }))
+    };
+    let mut screen = Screen::new(120, 40, views::healthy(5));
+    for number in 0..14 {
+        let at_us = 3_000_000 + number * 200_000;
+        let asks = EventKind::BecamePreCandidate { campaign_term: Term(8) };
+        screen.observe(of(4, number, at_us, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 20 + number }));
+        screen.observe(of(4, number, at_us, Cause::Tick, asks.clone()));
+        screen.observe(of(5, number, at_us, Cause::Tick, asks));
+        // Meanwhile, the leader keeps applying entries.
+        screen.observe(applied(number + 1, at_us + 10_000));
+    }
+    let lines = &screen.keys("E").state.events.lines.clone();
+    let vain: Vec<_> = lines.iter().filter(|line| line.node != Some(NodeId(3))).collect();
+    let told: Vec<_> = vain.iter().map(|line| (line.node, line.times, line.at_us, line.last_us)).collect();
+    let of_all = |node| (Some(NodeId(node)), 14, 3_000_000, 5_600_000);
+    assert_eq!(told, [of_all(4), of_all(4), of_all(5)]);
+    assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.picture());
+    assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
+
+    // A different event or a long pause starts a new line.
+    screen.observe(of(4, 90, 5_700_000, Cause::Tick, EventKind::BecameCandidate));
+    screen.observe(of(4, 91, 5_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
+    screen.observe(of(4, 92, 7_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
+    assert!(screen.state.events.lines.iter().rev().take(3).all(|line| line.times == 1));
+}
+
+#[test]
+fn idle_attached_cluster_redraws_once_per_second() {
+    for reports in [true, false] {
+        let mut view = views::attached();
+        let mut screen = Screen::new(120, 40, view.clone());
+        let mut frames = 0;
+        for now_ms in (50..=10_000).step_by(50) {
+            screen.state.dirty = false;
+            screen.at(now_ms);
+            if reports {
+                view.now_us += 50_000;
+                screen.view(view.clone());
+            }
+            frames += u32::from(screen.state.dirty);
+        }
+        // Without reports, the first second has no frame, because a report is still expected.
+        assert_eq!(frames, if reports { 10 } else { 9 }, "with reports: {reports}");
+    }
+}

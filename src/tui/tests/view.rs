@@ -1,0 +1,331 @@
+//! Snapshot tests of the main screen, and tests of monochrome, ASCII and unsafe text.
+
+use std::sync::Arc;
+
+use ratatui::Terminal;
+use ratatui::backend::CrosstermBackend;
+use ratatui::style::Color;
+
+use super::snapshot;
+use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, Reach, RefusalCode, RunState};
+use crate::raft::{Index, NodeId, Role, Term};
+use crate::support::screen::Screen;
+use crate::support::{board, views};
+use crate::tui::event::UiEvent;
+use crate::tui::theme::Depth;
+
+const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
+const THEMES: [(&str, &str, Depth); 3] =
+    [("default", "default", Depth::Sixteen), ("light", "light", Depth::True), ("mono", "default", Depth::Mono)];
+
+#[test]
+fn main_screen_matches_snapshots() {
+    for (width, height) in SIZES {
+        for (name, theme, depth) in THEMES {
+            let screen = Screen::new(width, height, views::busy()).story().theme(theme, depth);
+            snapshot(&format!("busy_{width}x{height}_{name}"), &screen.picture_and_styles());
+        }
+    }
+}
+
+#[test]
+fn partitioned_cluster_matches_snapshots() {
+    for (width, height) in SIZES {
+        let mut screen = Screen::new(width, height, views::partitioned()).story();
+        screen.keys("1");
+        snapshot(&format!("partitioned_{width}x{height}"), &screen.picture());
+    }
+    let screen = Screen::new(80, 24, views::partitioned()).theme("default", Depth::Mono);
+    snapshot("partitioned_80x24_mono", &screen.picture_and_styles());
+}
+
+#[test]
+fn cluster_states_match_snapshots() {
+    let states: [(&str, ClusterView); 7] = [
+        ("fresh", views::fresh()),
+        ("healthy", views::healthy(5)),
+        ("election", views::election()),
+        ("broken_disks", views::broken_disks()),
+        ("stopped", views::stopped()),
+        ("one_node", views::healthy(1)),
+        ("many_nodes", views::healthy(25)),
+    ];
+    for (name, view) in states {
+        snapshot(&format!("{name}_80x24"), &Screen::new(80, 24, view.clone()).story().picture());
+        snapshot(&format!("{name}_120x40"), &Screen::new(120, 40, view).story().picture());
+    }
+}
+
+#[test]
+fn popups_and_prompts_match_snapshots() {
+    let scripts = [
+        ("help", "?"),
+        ("help_search", "?part"),
+        ("partition", "pbb"),
+        ("detail_of_the_leader", "3<enter>"),
+        ("submit", "sSET k"),
+        ("command", ":delay"),
+        ("zoomed_log", "<tab>z"),
+    ];
+    for (name, script) in scripts {
+        for (theme, depth) in [("default", Depth::Sixteen), ("mono", Depth::Mono)] {
+            let mut screen = Screen::new(80, 24, views::busy()).story().theme("default", depth);
+            screen.keys(script);
+            snapshot(&format!("{name}_80x24_{theme}"), &screen.picture_and_styles());
+        }
+        let mut screen = Screen::new(120, 40, views::busy()).story();
+        screen.keys(script);
+        snapshot(&format!("{name}_120x40"), &screen.picture());
+    }
+}
+
+#[test]
+fn safety_page_matches_snapshots() {
+    for (name, view) in [("safety_violated", board::unsafe_cluster()), ("safety_unknown", views::half_heard())] {
+        for (width, height) in SIZES {
+            let mut screen = Screen::new(width, height, view.clone()).story();
+            screen.keys("gs");
+            snapshot(&format!("{name}_{width}x{height}"), &screen.picture());
+        }
+        let mut screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
+        screen.keys("gs");
+        snapshot(&format!("{name}_80x24_mono"), &screen.picture_and_styles());
+    }
+}
+
+#[test]
+fn small_screens_match_snapshots() {
+    for (width, height) in [(72, 20), (60, 16), (50, 12), (40, 10), (30, 4)] {
+        snapshot(&format!("busy_{width}x{height}"), &Screen::new(width, height, views::busy()).story().picture());
+    }
+}
+
+#[test]
+fn ascii_mode_draws_only_ascii() {
+    for view in [
+        views::busy(),
+        views::partitioned(),
+        views::broken_disks(),
+        views::election(),
+        views::fresh(),
+        views::healthy(25),
+        views::half_heard(),
+        views::drill(),
+        views::never_heard(),
+        views::replacing(false),
+        views::replacing(true),
+    ] {
+        for (width, height) in [(80, 24), (120, 40), (200, 60), (50, 12), (20, 3)] {
+            for script in ["", "pbb", "<enter>", "?", "sSET k", "<tab><tab>jj", "A", "3c", "q", "M", "2Mr", "gc"] {
+                let mut screen = Screen::new(width, height, view.clone());
+                screen.state.ascii = true;
+                screen.keys(script);
+                let picture = screen.picture();
+                let odd: Vec<char> = picture.chars().filter(|c| !c.is_ascii()).collect();
+                assert!(odd.is_empty(), "{odd:?} in {width}x{height} after {script}:\n{picture}");
+            }
+        }
+    }
+    let mut screen = Screen::new(80, 24, views::partitioned());
+    screen.state.ascii = true;
+    snapshot("partitioned_80x24_ascii", &screen.picture());
+}
+
+#[test]
+fn monochrome_mode_draws_no_colors() {
+    for (name, _, _) in THEMES {
+        for view in [
+            views::busy(),
+            views::partitioned(),
+            views::broken_disks(),
+            views::stopped(),
+            views::half_heard(),
+            views::drill(),
+        ] {
+            let theme = if name == "mono" { "dark" } else { name };
+            for script in ["", "pbb", "<enter>", "?", "sSET k"] {
+                let mut screen = Screen::new(120, 40, view.clone()).story().theme(theme, Depth::Mono);
+                screen.keys(script);
+                for cell in screen.buffer().content() {
+                    assert_eq!((cell.fg, cell.bg), (Color::Reset, Color::Reset), "{:?}", cell.symbol());
+                }
+            }
+        }
+    }
+}
+
+/// Returns the symbols and modifiers of n1's table row in monochrome.
+fn row_of(view: ClusterView) -> String {
+    let screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
+    let buffer = screen.buffer();
+    let row =
+        (0..24).find(|y| (0..6).map(|x| buffer[(x, *y)].symbol()).collect::<String>().contains("n1")).unwrap_or(0);
+    let cell = |x: u16| format!("{}{:?}", buffer[(x, row)].symbol(), buffer[(x, row)].modifier);
+    (0..22).map(cell).collect::<Vec<_>>().concat()
+}
+
+#[test]
+fn node_states_differ_in_monochrome() {
+    type Change = fn(&mut ClusterView);
+    let changes: [(&str, Change); 13] = [
+        ("follower", |_| {}),
+        ("pre-candidate", |view| views::change(&mut view.nodes[0], |own| own.status.role = Role::PreCandidate)),
+        ("candidate", |view| views::change(&mut view.nodes[0], |own| own.status.role = Role::Candidate)),
+        ("leader", |view| {
+            view.nodes[0] = views::leader(1, 5);
+            views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
+        }),
+        ("stale leader", |view| {
+            view.nodes[0] = views::leader(1, 5);
+            views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
+        }),
+        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at_us: 0 }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { why: String::from("disk") }),
+        ("starting", |view| view.nodes[0].run_state = RunState::Starting),
+        ("quarantined", |view| views::change(&mut view.nodes[0], |own| own.status.quarantined = true)),
+        ("paused", |view| view.nodes[0].run_state = RunState::Paused),
+        ("unreachable", |view| {
+            view.nodes[0].run_state = RunState::Unreachable { since_us: 0, why: String::from("timed out") };
+        }),
+        ("stale", |view| view.nodes[0].reach = Some(Reach { age_us: Some(3_000_000), ..Reach::default() })),
+        ("old and leader", |view| {
+            view.nodes[0] = views::leader(1, 5);
+            views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
+            view.nodes[0].reach = Some(Reach { age_us: Some(3_000_000), ..Reach::default() });
+        }),
+    ];
+    let mut seen: Vec<(&str, String)> = Vec::new();
+    for (name, change) in changes {
+        let mut view = views::healthy(5);
+        change(&mut view);
+        let row = row_of(view);
+        for (other, earlier) in &seen {
+            assert!(*earlier != row, "{name} and {other} look alike without colours");
+        }
+        seen.push((name, row));
+    }
+}
+
+#[test]
+fn entry_states_differ_in_monochrome() {
+    let mut view = views::partitioned();
+    views::change(&mut view.nodes[3], |own| own.status.applied = Index(128));
+    views::change(&mut view.nodes[3], |own| own.status.commit = Index(129));
+    views::change(&mut view.nodes[4], |own| own.status.first_index = Index(120));
+    let mut screen = Screen::new(80, 24, view).theme("default", Depth::Mono);
+    screen.keys("<tab>");
+    for form in ["[7]", "(7)", " 7 ", "!6!", "·", "=="] {
+        assert!(screen.picture().contains(form), "{form} is missing:\n{}", screen.picture());
+    }
+}
+
+#[test]
+fn unknown_values_are_drawn_as_dashes() {
+    let mut view = views::election();
+    views::change(&mut view.nodes[3], |own| own.metrics.sync.p99_us = None);
+    let mut screen = Screen::new(100, 24, view);
+    screen.state.columns =
+        ["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into();
+    let picture = screen.picture();
+    let row = picture.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
+    assert!(row.trim_end().ends_with('–'), "its sync time: {row}");
+    let down = picture.lines().find(|line| line.contains("DOWN")).unwrap_or_default();
+    assert_eq!(
+        down.matches('–').count(),
+        4,
+        "lag without a leader, timer, messages and sync of a node that is down: {down}"
+    );
+    assert!(screen.shows(&["electing a leader"]));
+}
+
+#[test]
+fn header_names_both_competing_leaders() {
+    let screen = Screen::new(120, 40, views::partitioned());
+    assert!(screen.shows(&["2 LEADERS: n3 in term 7, n1 in term 6"]), "{}", screen.picture());
+    assert!(screen.shows(&["n1", "OLD LEADER"]));
+    assert!(screen.shows(&["none may fail"]), "the side that leads has three of five");
+}
+
+/// Returns a dashboard that has received `text` through every source of strings.
+fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
+    let mut screen = Screen::new(width, height, view).story();
+    let happened = |what| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, what }));
+    screen.observe(happened(ClusterEventKind::Note { node: NodeId(1), note: text.to_owned() }));
+    screen.observe(happened(ClusterEventKind::Faults { what: text.to_owned() }));
+    screen.observe(happened(ClusterEventKind::Applied {
+        node: NodeId(1),
+        index: Index(1),
+        after: Index::ZERO,
+        command: text.to_owned(),
+    }));
+    screen.keys("c");
+    screen.observe(Observation::Answered {
+        id: 1,
+        answer: Answer::Refused { code: RefusalCode::Invalid, why: text.to_owned() },
+    });
+    screen.at(20_000);
+    screen.keys(script);
+    screen.event(UiEvent::Paste(text.to_owned()));
+    screen
+}
+
+/// Checks that a frame contains only printable text, cursor movements and style sequences.
+fn check_frame_bytes(bytes: &[u8]) -> Result<(), String> {
+    let text = str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        if c != '\x1b' {
+            if !crate::util::text::is_safe(&c.to_string()) {
+                return Err(format!("{c:?} reaches the terminal"));
+            }
+            continue;
+        }
+        if chars.next() != Some('[') {
+            return Err(String::from("an escape sequence other than CSI"));
+        }
+        let end = chars.by_ref().find(|c| !c.is_ascii_digit() && !";:?".contains(*c));
+        if !end.is_some_and(|end| "mHJKhl".contains(end)) {
+            return Err(format!("a sequence that ends in {end:?}"));
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn hostile_text_never_reaches_the_terminal() {
+    for text in views::HOSTILE {
+        for (width, height) in [(80, 24), (120, 40), (200, 60), (50, 12), (30, 3)] {
+            let scripts = ["", "1<enter>", "4<enter>", "<tab><tab>j<enter>", "s", ":", "pbb", "?"];
+            let lab = scripts.map(|script| (views::hostile(text), script));
+            let attached = ["", "1<enter>", "5<enter>", "3c", ":crash all<enter>", "q", "A"];
+            let attached = attached.map(|script| (views::hostile_attached(text), script));
+            for (view, script) in lab.into_iter().chain(attached) {
+                let screen = hostile(view, text, width, height, script);
+                let buffer = screen.buffer();
+                for cell in buffer.content() {
+                    assert!(crate::util::text::is_safe(cell.symbol()), "{:?} of {text:?} is in a cell", cell.symbol());
+                }
+                let mut bytes = Vec::new();
+                let viewport = ratatui::Viewport::Fixed(buffer.area);
+                let mut terminal =
+                    Terminal::with_options(CrosstermBackend::new(&mut bytes), ratatui::TerminalOptions { viewport })
+                        .expect("an in-memory terminal should open");
+                terminal.get_frame().buffer_mut().merge(&buffer);
+                terminal.flush().expect("bytes can be written");
+                drop(terminal);
+                if let Err(why) = check_frame_bytes(&bytes) {
+                    panic!("{why}: {text:?} at {width}x{height} after {script}");
+                }
+                let mut parser =
+                    vt100::Parser::new(height.try_into().expect("rows"), width.try_into().expect("columns"), 0);
+                parser.process(&bytes);
+                let seen: Vec<String> =
+                    parser.screen().contents().lines().map(|line| line.trim_end().to_owned()).collect();
+                let drawn: Vec<String> = screen.picture().lines().map(str::to_owned).collect();
+                for (row, line) in seen.iter().enumerate() {
+                    assert_eq!(Some(line), drawn.get(row), "row {row} at {width}x{height} after {script}");
+                }
+            }
+        }
+    }
+}

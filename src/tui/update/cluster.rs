@@ -1,0 +1,280 @@
+//! Applies cluster views, cluster events and answers to the state. No other update changes the
+//! cluster view.
+
+use std::sync::Arc;
+
+use super::toast;
+use crate::insight;
+use crate::model::narrate::{self, Severity};
+use crate::model::{
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Observation, Operation, OperationId,
+    SimulationOperation,
+};
+use crate::raft::{EventKind, NodeId};
+use crate::recording::Record;
+use crate::tui::effect::Effect;
+use crate::tui::elements::{Detail, Tone};
+use crate::tui::event_log::{EventLine, Routine};
+use crate::tui::panels::{dialog, presentation};
+use crate::tui::requests::{PendingOperation, UndoStep};
+use crate::tui::state::{InputMode, State};
+use crate::tui::widgets::text::sanitize;
+use crate::tui::{changes, command, milestones};
+
+/// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
+/// every second.
+const IDLE_REDRAW_INTERVAL_US: u64 = 5_000_000;
+
+/// Applies a new cluster view.
+pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
+    let old = &state.view;
+    // Redraw for timers and counters only in slow motion, where the user can follow them.
+    state.dirty |= !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes);
+    let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
+    if passes(1_000_000) {
+        let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
+        state.header_dirty = true;
+        state.dirty |= !is_idle || passes(IDLE_REDRAW_INTERVAL_US);
+    }
+    if view.node(state.selected).is_none()
+        && let Some(first) = view.nodes.first()
+    {
+        // Close the menu of the removed node, so that it cannot act on another node.
+        (state.selected, state.menu) = (first.id, None);
+    }
+    if let Some(leader) = view.leader().filter(|_| state.selects_leader && state.menu.is_none()) {
+        (state.selected, state.selects_leader, state.dirty) = (leader.id, false, true);
+    }
+    state.seats.observe(&view);
+    state.view_at_ms = state.now_ms;
+    state.told.reported(&view);
+    state.view = view;
+    if state.picture {
+        state.flights.observe(&state.view);
+    }
+    dialog::refresh_forecast(state);
+    let (known, told) = (&state.events.before, &state.view.past.before);
+    if !Arc::ptr_eq(known, told) && known != told {
+        load_journal_events(state);
+    }
+}
+
+/// Inserts the journal events from before this session at the old end of the event log.
+fn load_journal_events(state: &mut State) {
+    let before = Arc::clone(&state.view.past.before);
+    let line = |event: &EarlierEvent| {
+        let text = narrate::sentence(&event.happened)?;
+        let line = event_line(&state.view, &event.happened, &text, Some(event.unix_us), None);
+        Some(EventLine { at_us: event.since_us, earlier: true, routine: None, ..line })
+    };
+    state.events.before = Arc::clone(&before);
+    let moved = state.events.set_earlier(before.events.iter().filter_map(line).collect());
+    if let InputMode::Detail { of: Detail::Event(serial), .. } = &mut state.mode {
+        *serial = serial.saturating_add_signed(moved);
+    }
+    state.dirty = true;
+}
+
+/// Applies a cluster event or the answer to an operation.
+pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec<Effect> {
+    match observation {
+        Observation::Event(happened) => on_event(state, &happened),
+        // The event loop has already switched to the new branch's history.
+        Observation::Branch { .. } => state.dirty = true,
+        Observation::Answered { id, answer } => return on_answer(state, id, &answer),
+    }
+    Vec::new()
+}
+
+fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect> {
+    let Some(place) = state.asked.iter().position(|asked| asked.id == id) else { return Vec::new() };
+    let mut asked = state.asked.remove(place);
+    state.dirty = true;
+    state.calls.end(id, answer, state.view.now_us);
+    let is_of_scene = presentation::on_answer(state, id, answer);
+    if answer.is_good() && !asked.undo.is_empty() {
+        state.undo.push(UndoStep { line: asked.line.clone(), operations: std::mem::take(&mut asked.undo) });
+    }
+    if state.leaving.take_if(|leaving| *leaving == id).is_some() && answer.is_good() {
+        return vec![Effect::Quit];
+    }
+    let (mut sentence, tone) = command::answer(state.grammar, answer);
+    if matches!(asked.operation, Operation::Heal) && answer.is_good() {
+        sentence += &command::stopped_nodes_suffix(&state.view);
+    }
+    // The view's clock can lag behind events, so date the answer no earlier than the last event.
+    let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
+    let at_us = state.view.now_us.max(latest);
+    let (text, is_milestone) =
+        (format!("$ {}: {sentence}", asked.line), !milestones::is_echo(&asked.operation, answer));
+    let line = masked(state, &asked, &text);
+    let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
+    state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
+    if is_of_scene || (milestones::changes_clock(&asked.operation) && answer.is_good()) {
+        // Keep a warning, because it may concern a key pressed after this operation.
+        state.toast.take_if(|toast| is_of_scene || toast.tone != Tone::Warn);
+    } else if !answer.is_good() {
+        toast(state, tone, format!("{}: {sentence}", asked.line));
+    } else if let Operation::Simulation(SimulationOperation::Compare(branch)) = asked.operation {
+        effects.push(Effect::Compare(branch));
+    } else {
+        toast(state, tone, sentence);
+    }
+    effects
+}
+
+/// Returns an answer's text for the recording, with values masked if the session masks them.
+fn masked(state: &State, asked: &PendingOperation, text: &str) -> String {
+    let has_values = matches!(asked.operation, Operation::Submit { .. } | Operation::Read { .. });
+    if has_values && state.view.session.values_masked {
+        return format!("$ {}", state.grammar.commands().mask_values(&asked.line));
+    }
+    text.to_owned()
+}
+
+fn on_event(state: &mut State, happened: &ClusterEvent) {
+    let mut dropped = None;
+    match &happened.what {
+        ClusterEventKind::Node { node, event } => {
+            if let EventKind::Committed { index } = event.kind {
+                state.told.committed(index, happened.at_us);
+            } else if let EventKind::Truncated { from, to } = event.kind {
+                dropped = state.told.discarded(*node, &(from..=to), event.term);
+            }
+        }
+        ClusterEventKind::Applied { index, command, .. } => {
+            state.told.applied(*index, happened.at_us, sanitize(command));
+        }
+        ClusterEventKind::RunState { .. }
+        | ClusterEventKind::Note { .. }
+        | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Outage(_)
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. } => {}
+    }
+    let returned = match &happened.what {
+        ClusterEventKind::RunState { node, run_state } => {
+            let before = state.run_states.insert(*node, run_state.clone());
+            before.and_then(|before| narrate::returned(*node, &before, run_state))
+        }
+        ClusterEventKind::Node { .. }
+        | ClusterEventKind::Note { .. }
+        | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::Applied { .. }
+        | ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::Outage(_) => None,
+    };
+    let Some(sentence) = narrate::sentence(happened).or(returned) else { return };
+    state.events.push(event_line(
+        &state.view,
+        happened,
+        &sentence,
+        state.view.unix_us_at(happened.at_us),
+        dropped.as_deref(),
+    ));
+    state.dirty = true;
+}
+
+fn event_line(
+    view: &ClusterView,
+    happened: &ClusterEvent,
+    sentence: &str,
+    unix_us: Option<u64>,
+    dropped: Option<&str>,
+) -> EventLine {
+    let cause = match &happened.what {
+        ClusterEventKind::Node { event, .. } => Some(event.cause.to_string()),
+        ClusterEventKind::RunState { .. }
+        | ClusterEventKind::Note { .. }
+        | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::Applied { .. }
+        | ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::Outage(_) => None,
+    };
+    EventLine {
+        serial: 0,
+        at_us: happened.at_us,
+        unix_us,
+        earlier: false,
+        last_us: happened.at_us,
+        node: node(&happened.what),
+        text: sanitize(sentence),
+        milestone: milestones::describe(view, happened, sentence, dropped).map(|text| sanitize(&text)),
+        cause,
+        tone: tone(happened),
+        routine: routine(happened),
+        times: 1,
+    }
+}
+
+fn node(what: &ClusterEventKind) -> Option<NodeId> {
+    match what {
+        ClusterEventKind::Node { node, .. }
+        | ClusterEventKind::RunState { node, .. }
+        | ClusterEventKind::Note { node, .. }
+        | ClusterEventKind::Polled { node, .. }
+        | ClusterEventKind::Applied { node, .. } => Some(*node),
+        ClusterEventKind::Dropped { to, .. } => Some(*to),
+        ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::Outage(_) => None,
+    }
+}
+
+/// Classifies recurring events, so that repetitions can be merged into one line.
+fn routine(happened: &ClusterEvent) -> Option<Routine> {
+    if let Some((_, term, vain)) = narrate::in_vain(happened) {
+        return Some(Routine::Vain(vain, term));
+    }
+    match &happened.what {
+        ClusterEventKind::Applied { .. } => Some(Routine::Applied),
+        ClusterEventKind::Node { event, .. } if matches!(event.kind, EventKind::Committed { .. }) => {
+            Some(Routine::Committed)
+        }
+        ClusterEventKind::Node { .. }
+        | ClusterEventKind::RunState { .. }
+        | ClusterEventKind::Note { .. }
+        | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::Outage(_) => None,
+    }
+}
+
+fn tone(happened: &ClusterEvent) -> Tone {
+    if routine(happened) == Some(Routine::Committed) {
+        return Tone::Quiet;
+    }
+    let good = match &happened.what {
+        ClusterEventKind::Node { event, .. } => {
+            matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
+        }
+        ClusterEventKind::RunState { .. }
+        | ClusterEventKind::Note { .. }
+        | ClusterEventKind::Polled { .. }
+        | ClusterEventKind::Applied { .. }
+        | ClusterEventKind::Faults { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Forecast { .. }
+        | ClusterEventKind::Clock { .. }
+        | ClusterEventKind::Outage(_) => false,
+    };
+    match narrate::severity(happened) {
+        _ if good => Tone::Good,
+        Severity::Error => Tone::Bad,
+        Severity::Warn => Tone::Warn,
+        Severity::Notice => Tone::Info,
+        Severity::Info => Tone::Plain,
+    }
+}

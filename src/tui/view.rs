@@ -1,0 +1,89 @@
+//! Draws the state into a buffer by composing the panels.
+//!
+//! Drawing reads no clock, changes no state, and must not panic at any size. Unknown values appear
+//! as `–`. States differ by text or symbol, never by color alone.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+
+use super::layout::{self, Areas, SizeClass};
+use super::panels::presentation::{self, active_show};
+use super::panels::{
+    diagram, dialog, drills, events, groups, header, help, hints, inspector, log, members, menu, nodes, notice, page,
+    partition, side, timeline, tour,
+};
+use super::state::{InputMode, State};
+use super::theme::{Slot, Theme};
+use super::widgets::writer;
+
+/// Draws the whole screen.
+pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let area = area.intersection(buf.area);
+    if area.is_empty() {
+        return;
+    }
+    writer::fill(buf, area, theme.style(Slot::Background));
+    let areas = layout::areas(area.width, area.height, state);
+    if areas.class == SizeClass::Line {
+        header::draw_one_line(state, theme, areas.header, buf);
+        return;
+    }
+    match active_show(state).filter(|_| areas.class == SizeClass::Full) {
+        // Leave the last two rows for the notice line and the key hints.
+        Some(show) => presentation::draw(state, show, theme, Rect { height: area.height - 2, ..area }, buf),
+        None => draw_panels(state, theme, &areas, buf),
+    }
+    match &state.mode {
+        InputMode::Browse | InputMode::Prompt(_) => {}
+        InputMode::Partition(draft) => partition::draw(state, draft, theme, areas.body, buf),
+        InputMode::Members(draft) => members::draw(state, draft, theme, areas.body, buf),
+        InputMode::Drills(open) => drills::draw(state, open, theme, areas.body, buf),
+        InputMode::Timeline(open) => timeline::draw(state, open, theme, areas.body, buf),
+        InputMode::Groups(list) => groups::draw(state, list, theme, areas.body, buf),
+        InputMode::Help(help) => help::draw(state, help, theme, areas.body, buf),
+        InputMode::Dialog(dialog) => dialog::draw(state, dialog, theme, areas.body, buf),
+        InputMode::Detail { of, scroll } => page::draw(state, *of, *scroll, theme, areas.body, buf),
+    }
+    notice::draw(state, theme, &areas, buf);
+    hints::draw(state, theme, areas.hints, buf);
+    if let Some(open) = &state.menu {
+        menu::draw(state, open, theme, areas.body, buf);
+    }
+}
+
+/// Redraws only the header on top of the last frame. Falls back to a full redraw if that frame
+/// cannot be reused.
+pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
+    let areas = layout::areas(buf.area.width, buf.area.height, state);
+    if last.area != buf.area || areas.class == SizeClass::Line || state.stage.is_some() {
+        return draw(state, theme, buf.area, buf);
+    }
+    let top = Rect { height: areas.header.bottom().max(areas.verdict.bottom()), ..buf.area };
+    let below = top.area() as usize;
+    buf.content[below..].clone_from_slice(&last.content[below..]);
+    buf.set_style(top, theme.style(Slot::Background));
+    header::draw(state, theme, &areas, buf);
+}
+
+/// Draws the panels of the main screen.
+fn draw_panels(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
+    header::draw(state, theme, areas, buf);
+    diagram::draw(state, theme, areas, buf);
+    nodes::draw(state, theme, areas.nodes, buf);
+    log::draw(state, theme, areas, buf);
+    tour::draw(state, theme, areas, buf);
+    log::draw_entry_list(state, theme, areas, buf);
+    if !areas.headline.is_empty() {
+        presentation::draw_headline(
+            state,
+            theme,
+            layout::inner(areas.headline, false),
+            presentation::largest_pixels(state),
+            buf,
+        );
+    }
+    events::draw(state, theme, areas.events, buf);
+    inspector::draw(state, theme, areas.detail, buf);
+    inspector::draw_leader(state, theme, areas.leader, buf);
+    side::draw(state, theme, areas.side, buf);
+}

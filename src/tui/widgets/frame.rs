@@ -1,0 +1,107 @@
+//! Frames for panes and pop-ups.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::{Modifier, Style};
+
+use super::text::{Span, spans_width, width};
+use super::writer::{LineWriter, cells};
+use crate::tui::glyphs::Glyphs;
+use crate::tui::layout;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+
+/// The title and appearance of a pane's frame.
+pub(crate) struct PaneFrame<'a> {
+    /// Title, at the left of the upper border.
+    pub(crate) title: &'a str,
+    /// Text at the right of the top border, omitted if it does not fit.
+    pub(crate) note: &'a [Span],
+    pub(crate) focused: bool,
+    pub(crate) boxed: bool,
+}
+
+/// Draws a pane's frame and returns the inner area.
+pub(crate) fn draw_frame(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer, frame: &PaneFrame<'_>) -> Rect {
+    let area = area.intersection(buf.area);
+    if area.is_empty() {
+        return Rect::ZERO;
+    }
+    let glyphs = Glyphs::of(state.ascii);
+    let style = theme.style(if frame.focused { Slot::BorderFocus } else { Slot::Border });
+    let right = area.right() - 1;
+    // An unboxed pane has only a top border.
+    let framed = if frame.boxed { area } else { Rect { height: 1, ..area } };
+    draw_border(framed, buf, glyphs, frame.focused, style);
+    let plain = |buf: &mut Buffer, from: u16, columns: u16| {
+        // Keep the border's bold or dim modifier from affecting the title.
+        for x in from..from.saturating_add(columns).min(right) {
+            buf[(x, area.y)].modifier = Modifier::empty();
+        }
+    };
+    let title_style = if frame.focused { style.patch(theme.style(Slot::Title)) } else { theme.style(Slot::Title) };
+    let title = format!(" {} ", frame.title);
+    let start = area.x.saturating_add(2);
+    plain(buf, start, width(&title));
+    let wanted = spans_width(frame.note).saturating_add(2);
+    let room = area.width.saturating_sub(4 + width(&title));
+    let note_fits = !frame.note.is_empty() && wanted <= room;
+    if note_fits {
+        plain(buf, area.right().saturating_sub(2 + wanted), wanted);
+    }
+    let mut pen = LineWriter::new(buf, Rect { x: start, width: area.width.saturating_sub(4), ..area }, 0, state);
+    pen.put(&title, title_style);
+    if note_fits && wanted <= pen.left() {
+        let column = pen.column() + pen.left() - wanted;
+        pen.to(column).put(" ", style).spans(frame.note).put(" ", style);
+    }
+    layout::inner(area, frame.boxed)
+}
+
+/// Draws a border around `area`, or a horizontal line if the area is one row high.
+pub(crate) fn draw_border(area: Rect, buf: &mut Buffer, glyphs: &Glyphs, is_heavy: bool, style: Style) {
+    let area = area.intersection(buf.area);
+    if area.is_empty() {
+        return;
+    }
+    let (line, side, corners) = if is_heavy {
+        (glyphs.focus_horizontal, glyphs.focus_vertical, glyphs.focus_corners)
+    } else {
+        (glyphs.horizontal, glyphs.vertical, glyphs.corners)
+    };
+    let (right, bottom) = (area.right() - 1, area.bottom() - 1);
+    for y in [area.y, bottom] {
+        for cell in cells(buf, area.x, y, area.width) {
+            cell.set_symbol(line).set_style(style);
+        }
+    }
+    if area.height > 1 && area.width > 1 {
+        for y in area.y..area.bottom() {
+            buf[(area.x, y)].set_symbol(side).set_style(style);
+            buf[(right, y)].set_symbol(side).set_style(style);
+        }
+        let places = [(area.x, area.y), (right, area.y), (area.x, bottom), (right, bottom)];
+        for (place, corner) in places.into_iter().zip(corners) {
+            buf[place].set_symbol(corner);
+        }
+    }
+}
+
+/// Clears `area` for a pop-up.
+pub(crate) fn clear(theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let area = area.intersection(buf.area);
+    // Erase wide characters that the left edge would cut in half.
+    if area.x > 0 {
+        for y in area.y..area.bottom() {
+            if width(buf[(area.x - 1, y)].symbol()) > 1 {
+                buf[(area.x - 1, y)].set_symbol(" ");
+            }
+        }
+    }
+    for y in area.y..area.bottom() {
+        for x in area.x..area.right() {
+            buf[(x, y)].reset();
+        }
+    }
+    buf.set_style(area, theme.style(Slot::Background).patch(theme.style(Slot::Overlay)));
+}

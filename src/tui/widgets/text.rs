@@ -1,0 +1,124 @@
+//! Measures, truncates and wraps text by terminal columns.
+
+use std::borrow::Cow;
+
+use ratatui::style::Style;
+use unicode_segmentation::UnicodeSegmentation;
+use unicode_width::UnicodeWidthStr;
+
+use crate::tui::elements::Tone;
+use crate::tui::glyphs::Glyphs;
+use crate::tui::theme::{Slot, Theme};
+use crate::util::text;
+
+/// Text is truncated at a word boundary if that wastes at most this many columns.
+pub(crate) const WORD_MAX: u16 = 12;
+
+/// Text in one style.
+pub(crate) type Span = (Cow<'static, str>, Style);
+
+pub(crate) fn span(text: impl Into<Cow<'static, str>>, style: Style) -> Span {
+    (text.into(), style)
+}
+
+/// Returns the display width of `text`.
+pub(crate) fn width(text: &str) -> u16 {
+    // Fast path: each ASCII character takes one column.
+    let columns = if text.is_ascii() { text.len() } else { text.width() };
+    u16::try_from(columns).unwrap_or(u16::MAX)
+}
+
+/// Pads `text` with spaces to a width of `columns`.
+pub(crate) fn padded(text: &str, columns: u16) -> String {
+    format!("{text}{}", " ".repeat(usize::from(columns.saturating_sub(width(text)))))
+}
+
+/// Returns the total display width of `spans`.
+pub(crate) fn spans_width(spans: &[Span]) -> u16 {
+    spans.iter().map(|(text, _)| width(text)).fold(0, u16::saturating_add)
+}
+
+/// Truncates `text` to `columns`, ending it with an ellipsis.
+pub(crate) fn truncate<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
+    if width(text) <= columns {
+        return Cow::Borrowed(text);
+    }
+    let room = columns.saturating_sub(width(glyphs.ellipsis));
+    let mut kept = String::new();
+    let mut used = 0;
+    for cluster in text.graphemes(true) {
+        let wide = width(cluster);
+        if used + wide > room {
+            break;
+        }
+        used += wide;
+        kept += cluster;
+    }
+    if columns > 0 {
+        kept += glyphs.ellipsis;
+    }
+    Cow::Owned(kept)
+}
+
+/// Truncates `text` to `columns`, at a word boundary if possible.
+pub(crate) fn truncate_at_word(text: &str, columns: u16, glyphs: &Glyphs) -> String {
+    let cut = truncate(text, columns, glyphs);
+    match cut.strip_suffix(glyphs.ellipsis).and_then(|kept| kept.rsplit_once(' ')) {
+        Some((words, _)) if width(text) > columns && !words.trim().is_empty() => format!("{words} {}", glyphs.ellipsis),
+        _ => cut.into_owned(),
+    }
+}
+
+/// Wraps `text` into lines at spaces.
+pub(crate) fn wrap(text: &str, columns: u16) -> Vec<String> {
+    let columns = columns.max(8);
+    let mut lines = vec![String::new()];
+    for word in text.split(' ') {
+        let mut word = word.to_owned();
+        loop {
+            let used = lines.last().map_or(0, |line| width(line));
+            let gap = u16::from(used > 0);
+            if used + gap + width(&word) <= columns {
+                if let Some(last) = lines.last_mut() {
+                    if gap > 0 {
+                        last.push(' ');
+                    }
+                    *last += &word;
+                }
+                break;
+            }
+            if used > 0 {
+                lines.push(String::new());
+                continue;
+            }
+            // Split a word that is longer than a line.
+            let head: String = word.chars().take(usize::from(columns / 2)).collect();
+            word = word.chars().skip(usize::from(columns / 2)).collect();
+            if let Some(last) = lines.last_mut() {
+                *last = head;
+            }
+            lines.push(String::new());
+        }
+    }
+    lines
+}
+
+pub(crate) fn tone_style(theme: &Theme, tone: Tone) -> Style {
+    theme.style(match tone {
+        Tone::Plain => Slot::Text,
+        Tone::Quiet => Slot::Muted,
+        Tone::Good => Slot::Ok,
+        Tone::Info => Slot::Info,
+        Tone::Warn => Slot::Warn,
+        Tone::Bad => Slot::Bad,
+    })
+}
+
+/// Escapes control and invisible characters for display.
+///
+/// Safe text is returned unchanged, because it may quote values that are already escaped, and
+/// escaping those again would double their backslashes.
+#[must_use]
+pub fn sanitize(sentence: &str) -> String {
+    if text::is_safe(sentence) { sentence.to_owned() } else { text::sanitize_str(sentence) }
+}

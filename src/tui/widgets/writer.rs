@@ -1,0 +1,132 @@
+//! Writes styled text at exact positions in a row, never outside the given area.
+
+use std::borrow::Cow;
+
+use ratatui::buffer::{Buffer, Cell};
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+
+use super::text::{Span, WORD_MAX, spans_width, truncate, truncate_at_word, width};
+use crate::tui::glyphs::Glyphs;
+use crate::tui::state::State;
+use crate::tui::theme::{Slot, Theme};
+
+/// Returns a run of cells in one row, which must lie within the buffer. This is faster than
+/// indexing each cell.
+pub(crate) fn cells(buf: &mut Buffer, x: u16, y: u16, columns: u16) -> &mut [Cell] {
+    let first = if columns == 0 { 0 } else { buf.index_of(x, y) };
+    &mut buf.content[first..first + usize::from(columns)]
+}
+
+/// Applies a style to every cell of `area`.
+pub(crate) fn fill(buf: &mut Buffer, area: Rect, style: Style) {
+    for row in area.intersection(buf.area).rows() {
+        for cell in cells(buf, row.x, row.y, row.width) {
+            cell.set_style(style);
+        }
+    }
+}
+
+/// Writes a line from left to right.
+pub(crate) struct LineWriter<'b> {
+    buf: &'b mut Buffer,
+    glyphs: &'static Glyphs,
+    x: u16,
+    y: u16,
+    right: u16,
+}
+
+impl<'b> LineWriter<'b> {
+    /// Creates a writer for one row of `area`. If the row is out of range, the writer discards all
+    /// text.
+    pub(crate) fn new(buf: &'b mut Buffer, area: Rect, row: u16, state: &State) -> Self {
+        let area = area.intersection(buf.area);
+        let right = if row < area.height { area.right() } else { area.x };
+        Self { buf, glyphs: Glyphs::of(state.ascii), x: area.x, y: area.y.saturating_add(row), right }
+    }
+
+    /// Returns the remaining width.
+    pub(crate) fn left(&self) -> u16 {
+        self.right.saturating_sub(self.x)
+    }
+
+    /// Returns the current x coordinate.
+    pub(crate) fn column(&self) -> u16 {
+        self.x
+    }
+
+    /// Writes `text`, truncating it at the end of the line.
+    pub(crate) fn put(&mut self, text: &str, style: Style) -> &mut Self {
+        let room = self.left();
+        // Fast path: printable ASCII that fits needs no grapheme or width lookup.
+        if text.len() <= usize::from(room) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            let columns = text.len() as u16;
+            for (cell, at) in cells(self.buf, self.x, self.y, columns).iter_mut().zip(0..) {
+                cell.set_symbol(text.get(at..=at).unwrap_or_default()).set_style(style);
+            }
+            self.x += columns;
+            return self;
+        }
+        if room > 0 {
+            let text = self.glyphs.spell(text);
+            let at_word = (width(&text) > room).then(|| truncate_at_word(&text, room, self.glyphs));
+            let at_word = at_word.filter(|kept| width(kept) + WORD_MAX >= room);
+            let text = at_word.map_or_else(|| truncate(&text, room, self.glyphs), Cow::Owned);
+            (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(room), style);
+        }
+        self
+    }
+
+    pub(crate) fn spans(&mut self, spans: &[Span]) -> &mut Self {
+        for (text, style) in spans {
+            self.put(text, *style);
+        }
+        self
+    }
+
+    pub(crate) fn skip(&mut self, columns: u16) -> &mut Self {
+        self.x = self.x.saturating_add(columns).min(self.right.max(self.x));
+        self
+    }
+
+    /// Advances to `column`, but never moves backward.
+    pub(crate) fn to(&mut self, column: u16) -> &mut Self {
+        self.x = column.clamp(self.x, self.right.max(self.x));
+        self
+    }
+
+    /// Writes left-aligned spans into a field of fixed width.
+    pub(crate) fn field(&mut self, spans: &[Span], columns: u16, to_right: bool) -> &mut Self {
+        let end = self.x.saturating_add(columns);
+        let used = spans_width(spans);
+        if to_right {
+            self.skip(columns.saturating_sub(used));
+        }
+        let right = self.right;
+        self.right = self.right.min(end);
+        self.spans(spans);
+        self.right = right;
+        self.to(end)
+    }
+}
+
+/// Draws a text field and its cursor.
+pub(crate) fn draw_input(pen: &mut LineWriter<'_>, input: &tui_input::Input, theme: &Theme) {
+    let style = theme.style(Slot::Input);
+    let room = usize::from(pen.left().saturating_sub(2)).max(1);
+    let scroll = input.visual_scroll(room);
+    let mut seen = 0;
+    let (mut before, mut under, mut after) = (String::new(), String::from(" "), String::new());
+    for (at, c) in input.value().chars().enumerate() {
+        let wide = unicode_width::UnicodeWidthChar::width(c).unwrap_or(0);
+        if seen >= scroll && seen + wide <= scroll + room {
+            match at.cmp(&input.cursor()) {
+                std::cmp::Ordering::Less => before.push(c),
+                std::cmp::Ordering::Equal => under = c.to_string(),
+                std::cmp::Ordering::Greater => after.push(c),
+            }
+        }
+        seen += wide;
+    }
+    pen.put(&before, style).put(&under, theme.style(Slot::Cursor)).put(&after, style);
+}
