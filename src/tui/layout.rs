@@ -3,7 +3,8 @@
 //! Drawing, scrolling and mouse handling all use these areas, so they agree. Every area lies within
 //! the screen, and panels keep their positions within a size class.
 
-use ratatui::layout::Rect;
+use ratatui::layout::Constraint::{Fill, Length};
+use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::elements::Pane;
 use super::state::State;
@@ -116,10 +117,11 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
         areas.header = Rect { height: height.min(2), ..row(height.saturating_sub(1) / 2) };
         return areas;
     }
-    let top = header_rows(state);
-    areas.verdict = if top > 1 { row(1) } else { none };
-    (areas.notice, areas.hints) = (row(height - 2), row(height - 1));
-    let body = Rect { x: 0, y: top, width, height: height - top - 2 };
+    let heights = [Length(1), Length(header_rows(state) - 1), Fill(1), Length(1), Length(1)];
+    let [_, verdict, body, notice, hints] = split_rows(Rect::new(0, 0, width, height), heights);
+    areas.verdict = if verdict.is_empty() { none } else { verdict };
+    areas.notice = notice;
+    areas.hints = hints;
     let tour = if state.tour.is_some() { TOUR_ROWS.min(body.height - 2) } else { 0 };
     areas.body = Rect { height: body.height - tour, ..body };
     areas.place_panes(state, height);
@@ -197,9 +199,8 @@ impl Areas {
             return self.below_picture(state);
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 });
-        let band = |y: u16, height: u16| Rect { x: 0, y: body.y + y, width, height };
-        let bottom = band(nodes + log, body.height - nodes - log);
-        (self.nodes, self.log, self.events) = (band(0, nodes), band(nodes, log), bottom);
+        [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
+        let bottom = self.events;
         if state.picture {
             (self.picture, self.nodes) = (self.nodes, Rect::ZERO);
         } else if width >= DETAIL.0 && height >= DETAIL.1 && bottom.height >= DETAIL_ROWS {
@@ -230,7 +231,7 @@ impl Areas {
         let (body, frame) = (self.body, if self.boxed { 2 } else { 1 });
         let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
         let rows = count.saturating_add(1 + frame + u16::from(state.focus == Pane::Log)).min(body.height);
-        let rest = Rect { y: body.y + rows, height: body.height - rows, ..body };
+        let [_, rest] = split_rows(body, [Length(rows), Fill(1)]);
         if state.focus == Pane::Events || rest.height < DETAIL_ROWS {
             return;
         }
@@ -240,8 +241,8 @@ impl Areas {
             return;
         }
         let headline = if rest.height >= DETAIL_FULL + HEADLINE { HEADLINE } else { 0 };
-        self.headline = Rect { height: headline, ..rest };
-        let panels = Rect { y: rest.y + headline, height: rest.height - headline, ..rest };
+        let [headline, panels] = split_rows(rest, [Length(headline), Fill(1)]);
+        self.headline = headline;
         let beside = (panels.width / 50).clamp(1, 3);
         let edge = |place: u16| if place == beside { panels.width } else { panels.width / beside * place };
         for (place, panel) in (0..beside).zip([&mut self.detail, &mut self.leader, &mut self.side]) {
@@ -259,20 +260,16 @@ impl Areas {
         let is_normal = state.columns.is_empty() && !state.view.is_polled();
         let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
         self.is_joined = !state.view.is_polled();
-        self.picture = Rect { height: picture, ..body };
-        self.nodes = Rect { y: self.picture.bottom(), width: left, height: table, ..body };
-        self.log = Rect { x: left, width: body.width - left, ..self.nodes };
-        self.events = Rect { y: self.nodes.bottom(), height: body.height - picture - table, ..body };
+        [self.picture, self.nodes, self.events] = split_rows(body, [Length(picture), Length(table), Fill(1)]);
+        [self.nodes, self.log] = split_columns(self.nodes, [Length(left), Fill(1)]);
     }
 
     /// Places a row of panels above the events, for large screens.
     fn above_events(&mut self, bottom: Rect, panels: u16) {
-        let band = Rect { height: panels, ..bottom };
+        let [band, events] = split_rows(bottom, [Length(panels), Fill(1)]);
         let detail = (band.width * 27 / 100).clamp(46, 60);
-        self.detail = Rect { width: detail, ..band };
-        self.leader = Rect { x: detail, width: detail, ..band };
-        self.side = Rect { x: 2 * detail, width: band.width - 2 * detail, ..band };
-        self.events = Rect { y: bottom.y + panels, height: bottom.height - panels, ..bottom };
+        [self.detail, self.leader, self.side] = split_columns(band, [Length(detail), Length(detail), Fill(1)]);
+        self.events = events;
     }
 
     /// Places one or two columns of panels to the right of the events.
@@ -280,15 +277,14 @@ impl Areas {
         let width = bottom.width;
         let side = if wide { (width / 5).clamp(36, 48) } else { 0 };
         let detail = if wide { (width / 4).clamp(48, 60) } else { (width * 2 / 5).clamp(44, 52) };
-        let events = width - detail - side;
-        self.events = Rect { width: events, ..bottom };
-        let middle = Rect { x: events, width: detail, ..bottom };
+        let [events, middle, right] = split_columns(bottom, [Fill(1), Length(detail), Length(side)]);
+        self.events = events;
         let upper = if bottom.height >= DETAIL_FULL + 6 { DETAIL_FULL } else { bottom.height };
-        self.detail = Rect { height: upper, ..middle };
-        let below = Rect { y: middle.y + upper, height: middle.height - upper, ..middle };
+        let [above, below] = split_rows(middle, [Length(upper), Fill(1)]);
+        self.detail = above;
         if wide {
             self.leader = below;
-            self.side = Rect { x: events + detail, width: side, ..bottom };
+            self.side = right;
         } else {
             self.side = below;
         }
@@ -376,6 +372,20 @@ pub fn log_end(state: &State) -> u64 {
 #[must_use]
 pub fn digits(number: u64) -> u16 {
     number.checked_ilog10().map_or(1, |log| log as u16 + 1)
+}
+
+/// Splits `area` from top to bottom.
+pub fn split_rows<const N: usize>(area: Rect, heights: [Constraint; N]) -> [Rect; N] {
+    // Solving for the height alone lets ratatui reuse its cached result at every width and
+    // position.
+    let rows: [Rect; N] = Layout::vertical(heights).areas(Rect::new(0, 0, 1, area.height));
+    rows.map(|row| Rect { y: area.y + row.y, height: row.height, ..area })
+}
+
+/// Splits `area` from left to right.
+pub fn split_columns<const N: usize>(area: Rect, widths: [Constraint; N]) -> [Rect; N] {
+    let columns: [Rect; N] = Layout::horizontal(widths).areas(Rect::new(0, 0, area.width, 1));
+    columns.map(|column| Rect { x: area.x + column.x, width: column.width, ..area })
 }
 
 /// Returns a rectangle of at most the given size, centered in `area`.

@@ -1,13 +1,13 @@
 //! The Why page, which explains stalled writes or a lagging node and offers a fix.
 
 use super::log;
-use super::page::{Line, labeled};
+use super::page::labeled;
 use crate::insight::{self, Reason};
 use crate::model::{Operation, Target, Topic, grammar, policy};
 use crate::tui::elements::{Detail, Pane};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::sanitize;
+use crate::tui::widgets::text::{Span, sanitize};
 
 pub(crate) fn open(state: &mut State) {
     state.why_about = None;
@@ -30,7 +30,7 @@ pub fn remedy(state: &State) -> Option<Operation> {
 }
 
 /// Returns the diagnosis of writes and of the selection, and the fix that Enter applies.
-pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Line> {
+pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let topics = topics(state);
     let view = insight::as_running(&state.view);
     let answers = topics.map(|topic| insight::answer(&view, topic));

@@ -4,8 +4,10 @@
 //! at every size that shows panes.
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 use ratatui::style::Style;
+use ratatui::widgets::Widget;
 use tui_input::Input;
 
 use super::drills::{self, DrillRequest};
@@ -17,13 +19,14 @@ use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy,
 use crate::tui::action::DialogAction;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::layout::centered;
+use crate::tui::layout::{centered, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{Effect, send, toast};
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, span, width, wrap};
+use crate::tui::widgets::frame::{draw_popup, inset};
+use crate::tui::widgets::text::{Span, sanitize, span, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
+use crate::tui::widgets::{TextView, labeled_lines};
 
 /// How long a new dialog ignores keys, in milliseconds. Earlier keys were meant for the previous
 /// screen.
@@ -535,16 +538,11 @@ fn draw_body(
 ) -> Rect {
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(kept + 2);
     let place = centered(area, WIDTH, rows);
-    clear(theme, place, buf);
-    let inner = draw_frame(state, theme, place, buf, &PaneFrame { title, note: &[], focused: true, boxed: true });
-    let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let inner = inset(draw_popup(state, theme, title, &[], place, buf));
     // Truncate the text if necessary, so that the input rows always fit.
-    let room = inner.height.saturating_sub(kept);
-    for (row, line) in lines.iter().take(usize::from(room)).enumerate() {
-        LineWriter::new(buf, inner, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
-    }
-    let shown = room.min(u16::try_from(lines.len()).unwrap_or(u16::MAX));
-    Rect { y: inner.y + shown, height: inner.height - shown, ..inner }
+    let [text_area, input_area] = split_rows(inner, [Fill(1), Length(kept.min(inner.height))]);
+    TextView::new(state, lines).render(text_area, buf);
+    input_area
 }
 
 fn text_width(area: Rect) -> u16 {
@@ -553,10 +551,7 @@ fn text_width(area: Rect) -> u16 {
 
 /// Appends a label and a value, wrapping the value as needed.
 fn push_labeled(lines: &mut Vec<Vec<Span>>, theme: &Theme, room: u16, word: &str, value: &str, style: Style) {
-    for (at, part) in wrap(value, room.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate() {
-        let label = format!("{:<LABEL_WIDTH$}", if at == 0 { word } else { "" });
-        lines.push(vec![span(label, theme.style(Slot::Muted)), span(part, style)]);
-    }
+    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, value, style, room));
 }
 
 fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut Buffer) {

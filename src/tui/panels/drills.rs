@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
+use ratatui::widgets::Widget;
 
 use super::dialog::{self, Dialog};
 use crate::drill::fault::StepFault;
@@ -24,9 +25,9 @@ use crate::tui::layout::centered;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast, warn};
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, wrap};
-use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::{ListView, TextView, labeled_lines};
 use crate::util::units::{duration, exact_duration};
 
 /// The maximum width of the panel.
@@ -292,7 +293,7 @@ type Lines = Vec<Vec<Span>>;
 pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
     let columns = WIDTH.min(area.width).saturating_sub(4);
-    let (title, note, lines, at) = match (&state.drill, drills.picked()) {
+    let (title, note, lines, scroll) = match (&state.drill, drills.picked()) {
         (Some(run), _) => match &run.end {
             Some(end) => (run.title.clone(), "Enter: go back", report_lines(end, theme, columns), drills.scroll),
             None => (
@@ -315,37 +316,19 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
         // Dock the panel at the bottom, so that the cluster stays visible during the drill.
         place = Rect { y: area.bottom() - place.height, height: place.height, ..area };
     }
-    clear(theme, place, buf);
-    let note = [span(note, muted)];
-    let inner = draw_frame(
-        state,
-        theme,
-        place,
-        buf,
-        &PaneFrame { title: &sanitize(&title), note: &note, focused: true, boxed: true },
-    );
-    let inner = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
-    // The selected line of the list is always seen.
-    let is_list = state.drill.is_none() && !drills.is_open;
-    let selected = if is_list { u16::try_from(drills.selected).unwrap_or(0) } else { 0 };
-    let most = rows.saturating_sub(inner.height);
-    let wrapped = if is_list { rows.saturating_sub(u16::try_from(drills.all.len().max(1)).unwrap_or(rows)) } else { 0 };
-    let selected = selected..selected + wrapped + 1;
-    let first = at.max(selected.end.saturating_sub(inner.height)).min(most);
-    for (row, line) in (0..inner.height).zip(lines.iter().skip(usize::from(first))) {
-        if is_list && selected.contains(&(row + first)) {
-            buf.set_style(Rect { y: inner.y + row, height: 1, ..inner }, theme.style(Slot::Selection));
-        }
-        LineWriter::new(buf, inner, row, state).spans(line);
+    let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], place, buf));
+    if state.drill.is_none() && !drills.is_open {
+        // Only the selected drill is wrapped, so all extra lines belong to the selection.
+        let end = drills.selected + 1 + lines.len().saturating_sub(drills.all.len().max(1));
+        ListView::new(state, theme, lines).highlight(drills.selected..end).scroll_to(end - 1).render(inner, buf);
+    } else {
+        TextView::new(state, &lines).scroll(scroll).render(inner, buf);
     }
 }
 
 /// Appends a label and a value, wrapping the value as needed.
 fn push_labeled(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, style: Style) {
-    for (at, part) in wrap(&sanitize(value), columns.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate() {
-        let label = format!("{:<LABEL_WIDTH$}", if at == 0 { word } else { "" });
-        lines.push(vec![span(label, theme.style(Slot::Muted)), span(part, style)]);
-    }
+    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, &sanitize(value), style, columns));
 }
 
 /// Returns one line per drill. The selected drill's hypothesis is wrapped over further lines.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use crate::model::Hosting;
 use crate::tui::action::BrowseAction;
@@ -15,8 +16,8 @@ use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width, wrap};
-use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap};
+use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::text::utc;
 use crate::util::units::{clock, duration};
 
@@ -73,75 +74,72 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     }
     let glyphs = Glyphs::of(state.ascii);
     let areas = layout::areas(state.width, state.height, state);
-    let muted = theme.style(Slot::Muted);
-    let newest = state.events.newest();
     let note = frame_note(state, theme);
     let focused = state.focus == Pane::Events;
     let frame = PaneFrame { title: "What happened", note: &note, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, area, buf, &frame);
-    let inner = draw_pins(state, theme, inner, buf);
-    let mut row = 0;
-    // At most half of the panel, so that what happens is always seen too.
-    let wishes = usize::from(inner.height.div_ceil(2)).min(state.asked.len());
-    for asked in state.asked.iter().rev().take(wishes) {
-        let text = format!("waiting: {} {}", asked.line, glyphs.ellipsis);
-        LineWriter::new(buf, inner, row, state).skip(2).put(&text, theme.style(Slot::Info));
-        row += 1;
+    let height = usize::from(inner.height);
+
+    // Pins and pending requests each take at most half of the free rows, so that events stay
+    // visible.
+    let pins = state.pins.events.iter().rev().take(height / 2);
+    let mut lines: Vec<_> = pins.map(|event| pinned_line(state, theme, event)).collect();
+    for pending in state.asked.iter().rev().take((height - lines.len()).div_ceil(2)) {
+        let text = format!("waiting: {} {}", pending.line, glyphs.ellipsis);
+        lines.push(vec![spacer(2), span(text, theme.style(Slot::Info))]);
     }
+
     let columns = inner.width.saturating_sub(2 + TIME_WIDTH + 1);
     let selected = state.events.at.filter(|_| focused).map(|at| at.selected);
-    let older = |from: u64| {
-        let lines = state.events.lines.iter().rev().skip_while(move |line| line.serial > from);
-        lines.filter(|line| shows_event(state, line)).map(|line| line.serial).next()
-    };
-    let first = top_serial(state, columns, inner.height - row.min(inner.height), glyphs).or(newest);
-    let mut serial = first.and_then(older);
-    while row < inner.height
-        && let Some(now) = serial
-        && let Some(line) = state.events.line(now)
-    {
-        let is_selected = selected == Some(now);
-        let rows = wrap_event(state, line, columns, glyphs);
+    let first = top_serial(state, columns, (height - lines.len()) as u16, glyphs).unwrap_or(u64::MAX);
+    let events = state.events.lines.iter().rev().skip_while(|event| event.serial > first);
+    let mut highlighted = 0..0;
+    for event in events.filter(|event| shows_event(state, event)) {
+        let start = lines.len();
+        if start >= height {
+            break;
+        }
+        let is_selected = selected == Some(event.serial);
+        lines.extend(event_lines(state, theme, event, is_selected, columns));
         if is_selected {
-            let height = u16::try_from(rows.len()).unwrap_or(1).min(inner.height - row);
-            let band = Rect { y: inner.y + row, height, ..inner };
-            buf.set_style(band.intersection(buf.area), theme.style(Slot::Selection));
+            highlighted = start..lines.len();
         }
-        let last = rows.len().saturating_sub(1);
-        for (at, text) in rows.iter().enumerate() {
-            let mut pen = LineWriter::new(buf, inner, row, state);
-            if at == 0 {
-                pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
-                pen.field(&[span(format_time(state, line), muted)], TIME_WIDTH, false).skip(1);
-            } else {
-                pen.skip(2 + TIME_WIDTH + 1);
-            }
-            pen.put(text, tone_style(theme, line.tone));
-            if at == last {
-                pen.put(&repeat_suffix(line), muted);
-                if is_selected && let Some(cause) = &line.cause {
-                    pen.put(&format!("  because: {cause}"), muted);
-                }
-            }
-            row += 1;
-        }
-        serial = now.checked_sub(1).and_then(older);
     }
+    ListView::new(state, theme, lines).highlight(highlighted).render(inner, buf);
 }
 
-/// Pinned events, in at most half of the rows. Returns the rest.
-fn draw_pins(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) -> Rect {
-    let rows = (state.pins.events.len() as u16).min(area.height / 2);
-    for (row, line) in (0..rows).zip(state.pins.events.iter().rev()) {
-        let mut pen = LineWriter::new(buf, area, row, state);
-        pen.put("* ", theme.style(Slot::Key)).field(
-            &[span(format_time(state, line), theme.style(Slot::Muted))],
-            TIME_WIDTH,
-            false,
-        );
-        pen.skip(1).put(event_text(state, line), tone_style(theme, line.tone));
+fn pinned_line(state: &State, theme: &Theme, event: &EventLine) -> Vec<Span> {
+    let mut line = vec![span("* ", theme.style(Slot::Key))];
+    line.extend(time_column(state, theme, event));
+    line.push(span(event_text(state, event).to_owned(), tone_style(theme, event.tone)));
+    line
+}
+
+/// Formats an event with its time and repeat count. The selected event also shows its cause.
+fn event_lines(state: &State, theme: &Theme, event: &EventLine, is_selected: bool, columns: u16) -> Vec<Vec<Span>> {
+    let muted = theme.style(Slot::Muted);
+    let mut prefix = vec![selection_marker(state, theme, is_selected), spacer(1)];
+    prefix.extend(time_column(state, theme, event));
+    let mut lines = Vec::new();
+    for text in wrap_event(state, event, columns, Glyphs::of(state.ascii)) {
+        let mut line = std::mem::replace(&mut prefix, vec![spacer(2 + TIME_WIDTH + 1)]);
+        line.push(span(text, tone_style(theme, event.tone)));
+        lines.push(line);
     }
-    Rect { y: area.y + rows, height: area.height - rows, ..area }
+    if let Some(last) = lines.last_mut() {
+        last.push(span(repeat_suffix(event), muted));
+        if is_selected && let Some(cause) = &event.cause {
+            last.push(span(format!("  because: {cause}"), muted));
+        }
+    }
+    lines
+}
+
+/// Returns an event's time, padded to the start of the text column.
+fn time_column(state: &State, theme: &Theme, event: &EventLine) -> [Span; 2] {
+    let text = fit(&format_time(state, event), TIME_WIDTH, Glyphs::of(state.ascii)).into_owned();
+    let padding = spacer(TIME_WIDTH + 1 - width(&text));
+    [span(text, theme.style(Slot::Muted)), padding]
 }
 
 /// Returns the frame's note about masking, the filter and the scroll position.

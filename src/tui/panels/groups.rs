@@ -1,7 +1,9 @@
 //! The list of Raft groups: typing filters it, and Enter opens the selected group.
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::search::FilteredList;
 use crate::insight::group_list::{GroupHealth, GroupState};
@@ -10,12 +12,14 @@ use crate::tui::action::OverlayAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::split_rows;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
-use crate::tui::widgets::text::span;
+use crate::tui::widgets::frame::draw_popup;
+use crate::tui::widgets::text::{spacer, span};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
+use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::text::{clip, columns};
 
 /// Returns the groups that match the filter of the open list.
@@ -63,16 +67,9 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page: usiz
 
 pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let Some(groups) = &state.groups else { return };
-    clear(theme, area, buf);
     let (muted, glyphs) = (theme.style(Slot::Muted), Glyphs::of(state.ascii));
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
-    let inner = draw_frame(
-        state,
-        theme,
-        area,
-        buf,
-        &PaneFrame { title: &title, note: &[span("Enter opens  Esc closes", muted)], focused: true, boxed: true },
-    );
+    let inner = draw_popup(state, theme, &title, &[span("Enter opens  Esc closes", muted)], area, buf);
     let mut pen = LineWriter::new(buf, inner, 0, state);
     pen.skip(1).put("search ", theme.style(Slot::Key));
     draw_input(&mut pen, &list.filter, theme);
@@ -92,16 +89,15 @@ pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect
     }
     let lines = columns(&rows);
     LineWriter::new(buf, inner, 1, state).skip(2).put(&lines[0], theme.style(Slot::Heading));
-    for ((y, (place, group)), line) in (2..inner.height).zip(visible()).zip(&lines[1..]) {
+    let items = visible().zip(lines.into_iter().skip(1)).map(|((place, group), line)| {
         let slot = match group.state {
             GroupState::Critical => Slot::Bad,
             GroupState::Warning => Slot::Warn,
             GroupState::Ok => Slot::Text,
         };
-        if place == list.selected {
-            buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }, theme.style(Slot::Selection));
-            LineWriter::new(buf, inner, y, state).put(glyphs.mark, theme.style(Slot::Key));
-        }
-        LineWriter::new(buf, inner, y, state).skip(2).put(line, theme.style(slot));
-    }
+        let marker = if place == list.selected { selection_marker(state, theme, true) } else { spacer(1) };
+        vec![marker, spacer(1), span(line, theme.style(slot))]
+    });
+    let [_, list_area] = split_rows(inner, [Length(2), Fill(1)]);
+    ListView::new(state, theme, items.collect()).select(list.selected % height).render(list_area, buf);
 }

@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::prompt::{self, PromptKind};
 use super::search::FilteredList;
@@ -16,11 +18,12 @@ use crate::tui::effect::Effect;
 use crate::tui::event::Key;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::keymap::Keymap;
-use crate::tui::layout::centered;
+use crate::tui::layout::{centered, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{perform, warn};
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::ListView;
+use crate::tui::widgets::frame::draw_popup;
 use crate::tui::widgets::text::{Span, padded, span, width, wrap};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
 
@@ -220,37 +223,30 @@ pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect
             lines.push(vec![span(heading, theme.style(Slot::Heading))]);
         }
         let first = lines.len();
-        lines.extend(entry_lines(state, theme, entry, WIDTH.min(area.width).saturating_sub(4)));
+        lines.extend(entry_lines(state, theme, entry, place == help.selected, WIDTH.min(area.width).saturating_sub(4)));
         if place == help.selected {
             selected = first..lines.len();
         }
     }
     let place = centered(area, WIDTH, u16::try_from(lines.len()).unwrap_or(u16::MAX).max(2).saturating_add(3));
-    clear(theme, place, buf);
     let muted = theme.style(Slot::Muted);
     let note = [span("type to search  Enter runs  Esc closes", muted)];
     let title = if state.view.session.values_masked { "Help (values are masked)" } else { "Help" };
-    let inner = draw_frame(state, theme, place, buf, &PaneFrame { title, note: &note, focused: true, boxed: true });
+    let inner = draw_popup(state, theme, title, &note, place, buf);
     let mut pen = LineWriter::new(buf, inner, 0, state);
     pen.skip(1).put("search ", theme.style(Slot::Key));
     draw_input(&mut pen, &help.filter, theme);
     if found.is_empty() {
         LineWriter::new(buf, inner, 2, state).skip(1).put("no matches; press Backspace to edit the search", muted);
     }
-    let first = selected.end.saturating_sub(usize::from(inner.height.saturating_sub(1))).min(selected.start);
-    for (y, (at, line)) in (1..inner.height).zip(lines.iter().enumerate().skip(first)) {
-        if selected.contains(&at) {
-            buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }, theme.style(Slot::Selection));
-        }
-        LineWriter::new(buf, inner, y, state).spans(line);
-        if at == selected.start {
-            LineWriter::new(buf, inner, y, state).put(Glyphs::of(state.ascii).mark, theme.style(Slot::Key));
-        }
-    }
+    let [_, list_area] = split_rows(inner, [Length(1), Fill(1)]);
+    // If the selected entry is taller than the list, keep its first line visible.
+    let last = selected.end.min(selected.start + usize::from(list_area.height)).saturating_sub(1);
+    ListView::new(state, theme, lines).highlight(selected).scroll_to(last).render(list_area, buf);
 }
 
 /// Formats a help entry, wrapping its description as needed.
-fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, columns: u16) -> Vec<Vec<Span>> {
+fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: bool, columns: u16) -> Vec<Vec<Span>> {
     let (name, text, slots) = match entry {
         HelpEntry::Key(row) => {
             let keys = if state.ascii { state.keymap.keys(row).join(" ").into() } else { state.keymap.shown(row) };
@@ -266,8 +262,14 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, columns: u16) ->
     };
     let indent = KEY_WIDTH.max(width(&name) + 2);
     let row = |(at, part): (usize, String)| {
-        let name = format!("  {}", padded(if at == 0 { &name } else { "" }, indent));
-        vec![span(name, theme.style(slots[0])), span(part, theme.style(slots[1]))]
+        let style = theme.style(slots[0]);
+        let marker = if is_selected && at == 0 {
+            span(Glyphs::of(state.ascii).mark, style.patch(theme.style(Slot::Key)))
+        } else {
+            span(" ", style)
+        };
+        let name = format!(" {}", padded(if at == 0 { &name } else { "" }, indent));
+        vec![marker, span(name, style), span(part, theme.style(slots[1]))]
     };
     wrap(&Glyphs::of(state.ascii).spell(&text), columns.saturating_sub(indent))
         .into_iter()

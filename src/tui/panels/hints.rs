@@ -5,19 +5,16 @@ use ratatui::layout::Rect;
 
 use super::dialog::Dialog;
 use super::presentation::active_show;
-use super::prompt::{self, PromptKind};
-use super::search;
+use super::{prompt, search};
 use crate::model::{Hosting, SessionMode};
 use crate::tui::action::{
     Action, Binding, BrowseAction, Context, DialogAction, OverlayAction, ReplayAction, StageAction, TABLE,
     TimelineAction,
 };
-use crate::tui::command;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::key_context;
-use crate::tui::widgets::frame::clear;
-use crate::tui::widgets::text::{span, spans_width, tone_style};
+use crate::tui::widgets::text::{span, spans_width};
 use crate::tui::widgets::writer::LineWriter;
 
 /// The minimum terminal width for the long forms of hints.
@@ -30,47 +27,10 @@ const PRIORITY_ACTIONS: [BrowseAction; 12] = {
 };
 
 pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let above = Rect { y: area.y.saturating_sub(1), ..area };
-    match &state.mode {
-        InputMode::Prompt(prompt) => {
-            prompt::draw_prompt_line(state, prompt, theme, area, buf);
-            if let Some(completions) = &prompt.completions {
-                prompt::draw_completions(state, completions, theme, Rect { y: above.y.saturating_sub(1), ..area }, buf);
-                clear(theme, above, buf);
-            }
-            let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
-            let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone_style(theme, toast.tone)));
-            let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
-            let usage = typed.and_then(|prompt| command::usage(state.grammar, prompt.input.value()));
-            let forecast = typed.and_then(|prompt| {
-                command::forecast(state.grammar, state.capabilities, &state.view, prompt.input.value())
-            });
-            if let Some((text, style)) = message.or(toast) {
-                clear(theme, above, buf);
-                LineWriter::new(buf, above, 0, state).skip(1).put(text, style);
-            } else if let Some(forecast) = forecast {
-                clear(theme, above, buf);
-                let slot = if forecast.is_ok() { Slot::Text } else { Slot::Bad };
-                let text = forecast.unwrap_or_else(|why| why);
-                LineWriter::new(buf, above, 0, state).skip(1).put(&text, theme.style(slot));
-            } else if let Some((how, what)) = usage {
-                clear(theme, above, buf);
-                let mut pen = LineWriter::new(buf, above, 0, state);
-                pen.skip(1).put(how, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
-            }
-        }
-        InputMode::Browse
-        | InputMode::Partition(_)
-        | InputMode::Members(_)
-        | InputMode::Timeline(_)
-        | InputMode::Drills(_)
-        | InputMode::Help(_)
-        | InputMode::Groups(_)
-        | InputMode::Detail { .. }
-        | InputMode::Dialog(_) => match &state.search {
-            Some(search) => search::draw(state, search, theme, area, buf),
-            None => draw_keys(state, theme, area, buf),
-        },
+    match (&state.mode, &state.search) {
+        (InputMode::Prompt(prompt), _) => prompt::draw(state, prompt, theme, area, buf),
+        (_, Some(search)) => search::draw(state, search, theme, area, buf),
+        (_, None) => draw_keys(state, theme, area, buf),
     }
 }
 

@@ -5,8 +5,9 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
-use super::page::{self, LABEL_WIDTH, Line, label, labeled};
+use super::page::{LABEL_WIDTH, label, labeled};
 use super::{links, side};
 use crate::insight::{self, stepped_down};
 use crate::model::{Latency, Metrics, NodeView, OwnReport, RunState, Surroundings, Traffic};
@@ -16,8 +17,9 @@ use crate::raft::{Configuration, Index, NodeId, Role, TICK_US, format_node_ids};
 use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
+use crate::tui::widgets::TextView;
 use crate::tui::widgets::context::DrawContext;
-use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, truncate, wrap};
 use crate::util::units::{age, counted, duration, or_dash, percent, rate, size};
 
@@ -31,7 +33,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let title = format!("Node {}", node.id);
     let frame = PaneFrame { title: &title, note: &[], focused: false, boxed: true };
     let inner = draw_frame(state, theme, area, buf, &frame);
-    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let room = inset(inner);
     let mut lines = node_lines(&context, node, room.width);
     let hidden = lines.len().saturating_sub(usize::from(room.height));
     if hidden > 0 {
@@ -40,7 +42,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         lines.truncate(keep);
         lines.push(vec![span(format!("{more} more lines: Enter"), theme.style(Slot::Muted))]);
     }
-    page::write(state, &lines, 0, room, buf);
+    TextView::new(state, &lines).render(room, buf);
 }
 
 /// Draws the leader's latencies and its followers' progress.
@@ -52,7 +54,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
     let title = context.leader.map_or_else(|| String::from("Leader"), |leader| format!("Leader {}", leader.id));
     let inner =
         draw_frame(state, theme, area, buf, &PaneFrame { title: &title, note: &[], focused: false, boxed: true });
-    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let room = inset(inner);
     let muted = theme.style(Slot::Muted);
     let mut lines = Vec::new();
     match context.leader {
@@ -74,11 +76,11 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
             lines.extend(peer_lines(&context, leader));
         }
     }
-    page::write(state, &lines, 0, room, buf);
+    TextView::new(state, &lines).render(room, buf);
 }
 
 /// Returns the lines about a node's role, run state, connection and alarms.
-fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let theme = context.theme;
     let (role, style) = context.role(node, false);
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
@@ -132,12 +134,12 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
 }
 
 /// Returns the lines about active faults, stopped nodes and alarms.
-pub(crate) fn cluster_lines(context: &DrawContext<'_>) -> Vec<Line> {
+pub(crate) fn cluster_lines(context: &DrawContext<'_>) -> Vec<Vec<Span>> {
     let lines = side::problem_lines(context.state, context.theme, true);
     if lines.is_empty() { lines } else { [vec![Vec::new()], lines].concat() }
 }
 
-pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let mut lines = run_state_lines(context, node, columns);
     if let Some(own) = &node.own {
         lines.extend(status_lines(context, node, own, columns));
@@ -148,7 +150,7 @@ pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u1
 }
 
 /// Returns the lines about a polled member's status and its unavailable data sources.
-fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let time = |us: Option<u64>| or_dash(us.map(duration));
     let (vitals, last) = (&node.vitals, node.last.map(|last| last.index));
     let mut facts: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
@@ -171,7 +173,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
     lines
 }
 
-fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, columns: u16) -> Vec<Line> {
+fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, columns: u16) -> Vec<Vec<Span>> {
     let theme = context.theme;
     let is_fresh = context.is_fresh(node);
     let unknown = context.glyphs.unknown;
@@ -186,7 +188,7 @@ fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, col
         facts.push(("commit", latency(own.metrics.commit_latency)));
     }
     let slot = if is_fresh { Slot::Text } else { Slot::Muted };
-    let mut lines: Vec<Line> =
+    let mut lines: Vec<Vec<Span>> =
         facts.iter().flat_map(|(word, value)| labeled(word, value, slot, theme, columns)).collect();
     if own.status.quarantined {
         let why = "may have lost entries: it does not vote or count until the leader has repaired its log";
@@ -242,7 +244,7 @@ fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static 
 }
 
 /// Returns the lines about faults on the node's links.
-fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Line> {
+fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let theme = context.theme;
     let mut cut_both = Vec::new();
     let mut others = Vec::new();
@@ -275,7 +277,7 @@ fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<L
 }
 
 /// Returns a table of the followers' progress, as tracked by the leader `node`.
-pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Line> {
+pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Vec<Span>> {
     let Some(followers) = node.followers.as_ref().filter(|all| !all.is_empty() && node.is_running()) else {
         return Vec::new();
     };

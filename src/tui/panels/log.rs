@@ -7,6 +7,7 @@
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
+use ratatui::widgets::Widget;
 
 use super::nodes;
 use crate::insight::logs::{self, Cell, Standout, cell, standouts};
@@ -21,8 +22,9 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, span, spans_width, width};
+use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::units::{clock, or_dash};
 
 const GAP: LogColumn = LogColumn { index: None, width: 2 };
@@ -194,7 +196,6 @@ fn cell_text(theme: &Theme, glyphs: &Glyphs, cell: Cell, label: Option<String>) 
 /// A widget that draws the visible log entries of each node, below their indexes.
 struct LogMatrix<'a> {
     context: &'a DrawContext<'a>,
-    inner: Rect,
     columns: Vec<LogColumn>,
     /// The width of the node labels before the first entry.
     label: u16,
@@ -220,19 +221,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let inner = areas.inner(area);
     let matrix = LogMatrix {
         context: &context,
-        inner,
         columns: visible_columns(state, areas.log_room(state)),
         label: areas.log_label(state),
         standouts: standouts(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
-    matrix.draw_indexes(buf);
-    let line = state.zoomed && state.view.nodes.len() + 1 < usize::from(inner.height);
-    let rows = usize::from(inner.height.saturating_sub(1 + u16::from(line)));
-    for (row, node) in nodes::visible_nodes(state, rows).into_iter().enumerate() {
-        matrix.draw_row(node, u16::try_from(row + 1).unwrap_or(u16::MAX), buf);
-    }
-    if line {
+    let has_footer = state.zoomed && state.view.nodes.len() + 1 < usize::from(inner.height);
+    matrix.render(Rect { height: inner.height - u16::from(has_footer), ..inner }, buf);
+    if has_footer {
         draw_leader_line(&context, inner, buf);
     }
 }
@@ -261,20 +257,28 @@ pub(crate) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
     spans
 }
 
+impl Widget for LogMatrix<'_> {
+    fn render(self, area: Rect, buf: &mut Buffer) {
+        self.draw_indexes(area, buf);
+        let visible = nodes::visible_nodes(self.context.state, usize::from(area.height.saturating_sub(1)));
+        for (node, row) in visible.into_iter().zip(area.rows().skip(1)) {
+            self.draw_row(node, row, buf);
+        }
+    }
+}
+
 impl LogMatrix<'_> {
     /// Returns the x coordinate of the column with index `place`.
-    fn start_of(&self, place: usize) -> u16 {
-        self.inner.x + self.label + self.columns.iter().take(place).map(|column| column.width).sum::<u16>()
+    fn start_of(&self, area: Rect, place: usize) -> u16 {
+        area.x + self.label + self.columns.iter().take(place).map(|column| column.width).sum::<u16>()
     }
 
     /// Draws the indexes above the entries. If they overlap, the selected entry and then the newest
     /// entries take priority.
-    fn draw_indexes(&self, buf: &mut Buffer) {
+    fn draw_indexes(&self, area: Rect, buf: &mut Buffer) {
         let DrawContext { state, theme, .. } = self.context;
         if self.columns.is_empty() {
-            LineWriter::new(buf, self.inner, 0, state)
-                .skip(self.label + 1)
-                .put("no entries yet", theme.style(Slot::Muted));
+            LineWriter::new(buf, area, 0, state).skip(self.label + 1).put("no entries yet", theme.style(Slot::Muted));
         }
         let places = self.columns.iter().enumerate().rev();
         let mut indexes: Vec<_> = places.filter_map(|(place, column)| Some((place, Index(column.index?)))).collect();
@@ -282,35 +286,34 @@ impl LogMatrix<'_> {
         let mut taken: Vec<(u16, u16)> = Vec::new();
         for (place, index) in indexes {
             let digits = layout::digits(index.0);
-            let from = (self.start_of(place) + 2).min(self.start_of(place + 1).saturating_sub(digits));
-            if from >= self.inner.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
+            let from = (self.start_of(area, place) + 2).min(self.start_of(area, place + 1).saturating_sub(digits));
+            if from >= area.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
                 taken.push((from, from + digits));
                 let slot = if self.selected == Some(index) { Slot::Cursor } else { Slot::Heading };
-                LineWriter::new(buf, self.inner, 0, state).to(from).put(&index.to_string(), theme.style(slot));
+                LineWriter::new(buf, area, 0, state).to(from).put(&index.to_string(), theme.style(slot));
             }
         }
     }
 
-    fn draw_row(&self, node: &NodeView, y: u16, buf: &mut Buffer) {
-        let Self { context, inner, .. } = self;
+    fn draw_row(&self, node: &NodeView, area: Rect, buf: &mut Buffer) {
+        let context = self.context;
         let DrawContext { state, theme, glyphs, .. } = context;
         let is_selected = context.is_selected(node);
         if is_selected {
-            let band = Rect { y: inner.y + y, height: 1, ..*inner };
-            buf.set_style(band.intersection(*inner).intersection(buf.area), theme.style(Slot::Selection));
+            buf.set_style(area, theme.style(Slot::Selection));
         }
         let is_old = state.stale_us(node).is_some() || matches!(node.run_state, RunState::Unreachable { .. });
-        let mut pen = LineWriter::new(buf, *inner, y, state);
+        let mut pen = LineWriter::new(buf, area, 0, state);
         if self.label > 0 {
             let (_, style) = context.role(node, true);
-            pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
-            pen.field(&[span(node.id.to_string(), style)], layout::name_width(state), false).skip(1);
+            pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2);
+            pen.field(&[span(node.id.to_string(), style)], layout::name_width(state)).skip(1);
             pen.put(glyphs.node(node), style);
         }
         let shows_values = logs::shows_values(context.view);
         for column in &self.columns {
             let Some(index) = column.index.map(Index) else {
-                pen.field(&[span(glyphs.ellipsis, theme.style(Slot::Muted))], column.width, true);
+                pen.skip(column.width - 1).put(glyphs.ellipsis, theme.style(Slot::Muted));
                 continue;
             };
             let label = shows_values.then(|| logs::label(context.view, node, index)).flatten();
@@ -318,27 +321,27 @@ impl LogMatrix<'_> {
             let (text, style) = cell_text(theme, glyphs, cell(node, context.leader, index), label);
             let style = if is_old { style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM) } else { style };
             let style = if is_selected && self.selected == Some(index) { theme.style(Slot::Cursor) } else { style };
-            pen.skip(1).field(&[span(text, style)], column.width - 1, false);
+            pen.skip(1).field(&[span(text, style)], column.width - 1);
         }
-        self.draw_edges(node.id, y, buf);
+        self.draw_edges(node.id, area, buf);
     }
 
     /// Draws arrows at the edges of a row if the node has problem entries out of view.
-    fn draw_edges(&self, node: NodeId, y: u16, buf: &mut Buffer) {
+    fn draw_edges(&self, node: NodeId, area: Rect, buf: &mut Buffer) {
         let DrawContext { state, theme, glyphs, .. } = self.context;
         let mut entries = self.columns.iter().filter_map(|column| column.index);
         let Some((first, last)) = entries.next().map(|first| (first, entries.next_back().unwrap_or(first))) else {
             return;
         };
-        let left = self.inner.x.saturating_add(self.label);
-        let right = self.start_of(self.columns.len());
+        let left = area.x.saturating_add(self.label);
+        let right = self.start_of(area, self.columns.len());
         let of_node = || self.standouts.iter().filter(|one| one.node == node);
         let before = of_node().filter(|one| one.to < first).map(|one| one.is_conflict).max();
         let after = of_node().filter(|one| one.from > last).map(|one| one.is_conflict).max();
         for (glyph, column, beyond) in [(glyphs.before, left, before), (glyphs.after, right, after)] {
             if let Some(is_conflict) = beyond {
                 let slot = if is_conflict { Slot::EntryConflict } else { Slot::Warn };
-                LineWriter::new(buf, self.inner, y, state).to(column).put(glyph, theme.style(slot));
+                LineWriter::new(buf, area, 0, state).to(column).put(glyph, theme.style(slot));
             }
         }
     }
@@ -372,6 +375,7 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
     }
 }
 
+/// Lists the contents of the visible entries below the zoomed log, newest first.
 pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     if areas.contents.is_empty() {
         return;
@@ -387,16 +391,12 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
     }
     let mut shown = visible_indexes(state);
     shown.reverse();
-    let rows = usize::from(inner.height);
     let marked = selected_entry(state);
     let place = marked.and_then(|marked| shown.iter().position(|index| Index(*index) == marked)).unwrap_or(0);
-    let hidden = (place + 1).saturating_sub(rows);
     let wide = usize::from(layout::digits(layout::log_end(state)));
     let muted = theme.style(Slot::Muted);
-    for (row, index) in (0..inner.height).zip(shown.into_iter().skip(hidden).map(Index)) {
-        let mut pen = LineWriter::new(buf, inner, row, state);
+    let items = shown.into_iter().map(Index).map(|index| {
         let is_marked = state.entry.is_some() && marked == Some(index);
-        pen.put(if is_marked { context.glyphs.mark } else { " " }, theme.style(Slot::Key)).skip(1);
         let (word, term, slot) = match context.leader.map(|leader| cell(leader, None, index)) {
             Some(Cell::Applied(term)) => ("applied", Some(term), Slot::EntryApplied),
             Some(Cell::Committed(term)) => ("committed", Some(term), Slot::EntryCommitted),
@@ -405,18 +405,26 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
             Some(Cell::Missing | Cell::Unknown) | None => ("no leader", None, Slot::Muted),
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
-        pen.put(&format!("{:>wide$} {term:<4} ", index.0), theme.style(slot)).put(&format!("{word:<12}"), muted);
-        let at = state.told.committed_us(index).map(clock).unwrap_or_default();
-        pen.put(&format!("{at:<10}"), muted);
+        let committed_at = state.told.committed_us(index).map(clock).unwrap_or_default();
         let content = context.leader.and_then(|leader| leader.content_at(index)).map(EntryContent::text);
-        match state.told.command(index).map(|(command, _)| command).or(content) {
-            Some(command) => pen.put(command, theme.style(Slot::Text)),
-            None if word == "applied" => pen.put("internal entry or unknown command", muted),
-            None => pen.put(context.glyphs.unknown, muted),
+        let description = match state.told.command(index).map(|(command, _)| command).or(content) {
+            Some(command) => span(command.to_owned(), theme.style(Slot::Text)),
+            None if slot == Slot::EntryApplied => span("internal entry or unknown command", muted),
+            None => span(context.glyphs.unknown, muted),
         };
-    }
+        vec![
+            selection_marker(state, theme, is_marked),
+            spacer(1),
+            span(format!("{:>wide$} {term:<4} ", index.0), theme.style(slot)),
+            span(format!("{word:<12}"), muted),
+            span(format!("{committed_at:<10}"), muted),
+            description,
+        ]
+    });
+    ListView::new(state, theme, items.collect()).scroll_to(place).render(inner, buf);
 }
 
+/// Draws the log pane as one bar per member, for engines that report indexes but no entries.
 pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = DrawContext::new(state, theme);
     let muted = theme.style(Slot::Muted);
@@ -431,7 +439,7 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
     for (row, node) in (0..inner.height).zip(nodes::visible_nodes(state, usize::from(inner.height))) {
         let mut pen = LineWriter::new(buf, inner, row, state);
         let name = [span(node.id.to_string(), context.role(node, true).1)];
-        pen.skip(2).field(&name, layout::name_width(state), false).skip(1);
+        pen.skip(2).field(&name, layout::name_width(state)).skip(1);
         let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
         let (applied, commit) = (or_dash(node.applied), or_dash(node.commit));
         pen.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));

@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 use ratatui::style::Style;
+use ratatui::widgets::Widget;
 
+use super::nodes;
 use super::prompt::{self, PromptKind};
 use crate::insight;
 use crate::model::{ClusterView, Hosting, MemberOperation, MemberPlan, NodeView, Operation};
@@ -18,14 +21,15 @@ use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::layout::{self, centered};
+use crate::tui::layout::{self, centered, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::context::DrawContext;
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::frame::draw_popup;
+use crate::tui::widgets::text::{Span, sanitize, spacer, span, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::{TableColumn, TableRow, TableView};
 
 /// The width of the status column.
 const STATUS_WIDTH: u16 = 11;
@@ -240,57 +244,48 @@ pub(crate) fn draw(state: &State, draft: &MembersDraft, theme: &Theme, area: Rec
     let nodes = draft.rows(context.view);
     let count = u16::try_from(nodes.len()).unwrap_or(u16::MAX);
     let place = centered(area, 84, count.saturating_add(SUMMARY_HEIGHT + 3));
-    clear(theme, place, buf);
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
-    let frame = PaneFrame { title: "Members", note: &note, focused: true, boxed: true };
-    let inner = draw_frame(state, theme, place, buf, &frame);
+    let inner = draw_popup(state, theme, "Members", &note, place, buf);
 
     let heading = theme.style(Slot::Heading);
     let label = 2 + layout::name_width(state) + 1 + 17;
-    let mut pen = LineWriter::new(buf, inner, 0, state);
-    pen.field(&[span("  node", heading)], label + 1, false);
-    pen.field(&[span("now", heading)], STATUS_WIDTH, false).put("then", heading);
-    let rows = usize::from(inner.height.saturating_sub(SUMMARY_HEIGHT + 1).max(1)).min(nodes.len());
+    let titles = vec![
+        span("  node", heading),
+        spacer(label + 1 - width("  node")),
+        span("now", heading),
+        spacer(STATUS_WIDTH - width("now")),
+        span("then", heading),
+    ];
+    let header = TableRow { cells: Vec::new(), rest: titles };
+    let mut columns = nodes::label_columns(state, 17);
+    columns.push(TableColumn::left(1, STATUS_WIDTH));
+    let visible = inner.height.saturating_sub(SUMMARY_HEIGHT + 1).max(1).min(count);
     let cursor = draft.cursor.min(nodes.len().saturating_sub(1));
-    let first = cursor.saturating_sub(rows.saturating_sub(1));
-    for (place, row) in nodes.iter().enumerate().skip(first).take(rows) {
-        let y = u16::try_from(place - first + 1).unwrap_or(u16::MAX);
-        let line = Rect { y: inner.y.saturating_add(y), height: 1, ..inner }.intersection(inner);
-        draw_row(&context, *row, place == cursor, label, line, buf);
-    }
-    let y = u16::try_from(rows).unwrap_or(u16::MAX).saturating_add(2);
-    let below = Rect { y: inner.y.saturating_add(y), height: inner.height.saturating_sub(y), ..inner };
+    let [table_area, _, below] = split_rows(inner, [Length(visible + 1), Length(1), Fill(1)]);
+    let rows = nodes.iter().enumerate().map(|(index, row)| table_row(&context, *row, index == cursor)).collect();
+    TableView { state, theme, columns, header, rows, selected: Some(cursor) }.render(table_area, buf);
     draw_summary(&context, draft, below, buf);
 }
 
-fn draw_row(context: &DrawContext<'_>, row: MemberRow, picked: bool, label: u16, line: Rect, buf: &mut Buffer) {
-    let (theme, state) = (context.theme, context.state);
-    if line.is_empty() {
-        return;
-    }
-    if picked {
-        buf.set_style(line, theme.style(Slot::Selection));
-    }
+fn table_row(context: &DrawContext<'_>, row: MemberRow, is_selected: bool) -> TableRow {
+    let theme = context.theme;
     let role = context.view.node(row.node).map(|node| context.role(node, false));
     let (role, style) = role.unwrap_or_else(|| (String::from("+ new"), theme.style(Slot::Info)));
-    let mut pen = LineWriter::new(buf, line, 0, state);
-    let start = pen.column();
-    pen.field(&[span(if picked { context.glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
-    pen.field(&[span(row.node.to_string(), style)], layout::name_width(state), false).skip(1);
-    pen.field(&[span(role, style)], 17, false).to(start + label + 1);
-    let seat = |seat: MemberStatus| match seat {
+    let mut cells = nodes::label_cells(context, row.node, span(role, style), is_selected);
+    let current = match row.now {
         MemberStatus::Voter => span("voter", theme.style(Slot::Text)),
         MemberStatus::Learner => span("learner", theme.style(Slot::Text)),
         MemberStatus::Out => span(context.glyphs.unknown, theme.style(Slot::Muted)),
     };
-    pen.field(&[seat(row.now)], STATUS_WIDTH, false);
-    pen.spans(&[match row.then {
+    cells.push(vec![current]);
+    let planned = match row.then {
         _ if row.now == row.then => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
         MemberStatus::Voter => span("VOTER", theme.style(Slot::Ok)),
         MemberStatus::Learner => span("LEARNER", theme.style(Slot::Info)),
         MemberStatus::Out => span("REMOVED", theme.style(Slot::Bad)),
-    }]);
+    };
+    TableRow { cells, rest: vec![planned] }
 }
 
 /// Draws the majorities before and after the change, the forecast, and the equivalent command.

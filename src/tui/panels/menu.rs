@@ -4,6 +4,7 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
+use ratatui::widgets::Widget;
 
 use super::drills::stop_all;
 use super::prompt::{self, PromptKind};
@@ -19,9 +20,10 @@ use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{perform, warn};
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
-use crate::tui::widgets::text::{sanitize, span, truncate_at_word, width};
+use crate::tui::widgets::frame::draw_popup;
+use crate::tui::widgets::text::{sanitize, spacer, span, spans_width, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::{ListView, selection_marker};
 
 /// The width of a menu, including its frame.
 const WIDTH: u16 = 96;
@@ -221,36 +223,32 @@ fn other_node(state: &State) -> Option<NodeId> {
 
 pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &mut Buffer) {
     let place = menu.place(body);
-    clear(theme, place, buf);
     let note = match &menu.filter {
         Some(filter) => [span(format!("/{}  Esc closes", sanitize(filter)), theme.style(Slot::Info))],
         None => [span("press a key  / searches  Esc closes", theme.style(Slot::Muted))],
     };
-    let inner = draw_frame(
-        state,
-        theme,
-        place,
-        buf,
-        &PaneFrame { title: &menu.title, note: &note, focused: true, boxed: true },
-    );
+    let inner = draw_popup(state, theme, &menu.title, &note, place, buf);
     let glyphs = Glyphs::of(state.ascii);
     let names = menu.items.iter().map(|item| width(item.name)).max().unwrap_or(0);
     if menu.shown().next().is_none() {
         LineWriter::new(buf, inner, 0, state).skip(2).put("no matches", theme.style(Slot::Muted));
     }
-    let items = menu.shown().enumerate().skip(menu.first_shown(inner.height));
-    for (row, (at, item)) in (0..inner.height).zip(items) {
-        if at == menu.selected {
-            buf.set_style(Rect { y: inner.y + row, height: 1, ..inner }, theme.style(Slot::Selection));
-        }
+    let items = menu.shown().enumerate().map(|(at, item)| {
         let (key, name, text) = match item.can {
             Can::Yes => (Slot::Key, Slot::Text, item.help),
             Can::No(why) => (Slot::Placeholder, Slot::Placeholder, why),
         };
-        let mut pen = LineWriter::new(buf, inner, row, state);
-        pen.put(if at == menu.selected { glyphs.mark } else { " " }, theme.style(Slot::Key)).skip(1);
-        pen.put(&item.key.to_string(), theme.style(key)).skip(1);
-        pen.field(&[span(item.name, theme.style(name))], names + 2, false);
-        pen.put(&truncate_at_word(text, pen.left(), glyphs), theme.style(Slot::Muted));
-    }
+        let mut line = vec![
+            selection_marker(state, theme, at == menu.selected),
+            spacer(1),
+            span(item.key.to_string(), theme.style(key)),
+            spacer(1),
+            span(item.name, theme.style(name)),
+            spacer(names + 2 - width(item.name)),
+        ];
+        let remaining = inner.width.saturating_sub(spans_width(&line));
+        line.push(span(truncate_at_word(text, remaining, glyphs), theme.style(Slot::Muted)));
+        line
+    });
+    ListView::new(state, theme, items.collect()).select(menu.selected).render(inner, buf);
 }

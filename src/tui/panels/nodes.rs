@@ -5,6 +5,7 @@
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::{events, log};
 use crate::insight::{self, Presence};
@@ -20,8 +21,8 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, width};
-use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, truncate, width};
+use crate::tui::widgets::{TableColumn, TableRow, TableView, selection_marker};
 use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
 
 /// The priority of the partition and joint-configuration columns, which are shown even if
@@ -466,7 +467,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let (title, whole) =
         if areas.is_joined { ("Nodes and their logs", area.union(areas.log)) } else { ("Nodes", area) };
     if areas.is_joined {
-        note.extend((!note[0].0.is_empty()).then(|| span("   ", muted)));
+        note.extend((!note[0].content.is_empty()).then(|| span("   ", muted)));
         note.extend(log::legend(state, theme, whole.width.saturating_sub(width(title) + spans_width(&note) + 8)));
     }
     let focused = state.focus == Pane::Nodes || (areas.is_joined && state.focus == Pane::Log);
@@ -479,54 +480,43 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let columns = fit_columns(&context, inner.width.saturating_sub(label + 1), areas.is_joined);
     // The selection continues over the gap between the table and the log.
     let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined), ..inner };
-    let mut pen = LineWriter::new(buf, inner, 0, state);
-    let heading = theme.style(Slot::Heading);
-    pen.skip(2).field(&[span("#", heading)], layout::name_width(state), false).skip(1);
-    pen.field(&[span("role", heading)], role_width, false);
-    for column in &columns {
-        pen.skip(1 + column.indent);
-        pen.field(&[span(column.head, heading)], column.width - column.indent, column.to_right);
-    }
-    for (row, node) in visible_nodes(state, rows).into_iter().enumerate() {
-        let y = u16::try_from(row + 1).unwrap_or(u16::MAX);
-        draw_row(&context, node, &columns, role_width, short, inner, y, buf);
-    }
+    let heading = |text: &'static str| vec![span(text, theme.style(Slot::Heading))];
+    let mut header = TableRow { cells: vec![Vec::new(), heading("#"), heading("role")], rest: Vec::new() };
+    header.cells.extend(columns.iter().map(|column| heading(column.head)));
+    let mut table_columns = label_columns(state, role_width);
+    table_columns.extend(columns.iter().map(|column| TableColumn {
+        margin: 1 + column.indent,
+        width: column.width - column.indent,
+        is_right_aligned: column.to_right,
+    }));
+    let visible = visible_nodes(state, rows);
+    let selected = visible.iter().position(|node| node.id == state.selected);
+    let rows = visible.into_iter().map(|node| table_row(&context, node, &columns, role_width, short)).collect();
+    TableView { state, theme, columns: table_columns, header, rows, selected }.render(inner, buf);
 }
 
-#[expect(clippy::too_many_arguments, reason = "a row is drawn at one place, with all that the table knows")]
-fn draw_row(
-    context: &DrawContext<'_>,
-    node: &NodeView,
-    columns: &[Column],
-    role_width: u16,
-    short: bool,
-    inner: Rect,
-    y: u16,
-    buf: &mut Buffer,
-) {
-    let theme = context.theme;
-    let selected = context.state.selected == node.id;
-    if selected && y < inner.height {
-        buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }.intersection(buf.area), theme.style(Slot::Selection));
-    }
-    let mark = if selected { context.glyphs.mark } else { " " };
+fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Column], role_width: u16, short: bool) -> TableRow {
     let (role, style) = context.role(node, short);
-    let mut pen = LineWriter::new(buf, inner, y, context.state);
-    pen.field(&[span(mark, theme.style(Slot::Key))], 2, false);
-    pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state), false).skip(1);
-    pen.field(&[span(truncate(&role, role_width, context.glyphs).into_owned(), style)], role_width, false);
-    // Why it halted says more than the numbers that it had; they are in its detail.
+    let role = span(truncate(&role, role_width, context.glyphs).into_owned(), style);
+    let mut cells = label_cells(context, node.id, role, context.state.selected == node.id);
+    // A halted node shows the reason instead of its last numbers, which remain on its detail page.
     if let RunState::Halted { why } = &node.run_state {
-        pen.skip(1).put(&sanitize(why), theme.style(Slot::Bad));
-        return;
+        return TableRow { cells, rest: vec![spacer(1), span(sanitize(why), context.theme.style(Slot::Bad))] };
     }
-    for column in columns {
-        pen.skip(1 + column.indent);
-        let columns = column.width - column.indent;
-        if column.name == "timer" {
-            pen.field(&timer_spans(context, node, columns), columns, false);
-        } else {
-            pen.field(&(column.cell)(context, node), columns, column.to_right);
-        }
-    }
+    cells.extend(columns.iter().map(|column| match column.name {
+        "timer" => timer_spans(context, node, column.width - column.indent),
+        _ => (column.cell)(context, node),
+    }));
+    TableRow { cells, rest: Vec::new() }
+}
+
+/// Returns the columns that start every table of nodes: selection marker, name and role.
+pub(crate) fn label_columns(state: &State, role_width: u16) -> Vec<TableColumn> {
+    vec![TableColumn::left(0, 2), TableColumn::left(0, layout::name_width(state)), TableColumn::left(1, role_width)]
+}
+
+/// Returns a node's selection marker, name and role as table cells.
+pub(crate) fn label_cells(context: &DrawContext<'_>, node: NodeId, role: Span, is_selected: bool) -> Vec<Vec<Span>> {
+    let marker = selection_marker(context.state, context.theme, is_selected);
+    vec![vec![marker], vec![span(node.to_string(), role.style)], vec![role]]
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::{clients, comparison, diagnosis, entry, forecasts, inspector, links, messages, safety, side};
 use crate::model::Topic;
@@ -17,9 +18,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{self, close_and_forward, handle_overlay_action};
 use crate::tui::widgets::context::DrawContext;
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, span, tone_style, wrap};
-use crate::tui::widgets::writer::LineWriter;
+use crate::tui::widgets::{TextView, labeled_lines};
 use crate::util::text::utc;
 use crate::util::units::{clock, duration};
 
@@ -67,8 +68,6 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size:
     Vec::new()
 }
 
-pub(crate) type Line = Vec<Span>;
-
 /// Returns the preferred width of a page.
 const fn preferred_width(of: Detail) -> u16 {
     match of {
@@ -82,15 +81,15 @@ const fn preferred_width(of: Detail) -> u16 {
 /// Returns a page as plain text.
 pub(crate) fn plain_text(state: &State, of: Detail, theme: &Theme) -> String {
     let lines = filter_lines(state, of, theme, contents(state, of, theme, preferred_width(of)).1);
-    lines.iter().map(line_text).collect::<Vec<_>>().join("\n").trim_end().to_owned()
+    lines.iter().map(|line| line_text(line)).collect::<Vec<_>>().join("\n").trim_end().to_owned()
 }
 
-fn line_text(line: &Line) -> String {
-    line.iter().map(|span| &*span.0).collect::<String>().trim_end().to_owned()
+fn line_text(line: &[Span]) -> String {
+    line.iter().map(|span| &*span.content).collect::<String>().trim_end().to_owned()
 }
 
 /// Keeps the rows that match the search, and the heading of a table.
-fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) -> Vec<Line> {
+fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Vec<Span>>) -> Vec<Vec<Span>> {
     let words = state.searched();
     if words.is_empty() || lines.is_empty() {
         return lines;
@@ -99,7 +98,7 @@ fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Line>) 
     let below = lines.split_off(heading);
     // A line without a label continues the previous row.
     let rows = below.chunk_by(|_, next| line_text(next).starts_with(&label("")));
-    let found = rows.filter(|row| matches_filter(words, &row.iter().map(line_text).collect::<String>()));
+    let found = rows.filter(|row| matches_filter(words, &row.iter().map(|line| line_text(line)).collect::<String>()));
     lines.extend(found.flatten().cloned());
     if lines.len() == heading {
         lines.push(vec![span("no matching rows", theme.style(Slot::Muted))]);
@@ -114,19 +113,15 @@ pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: 
     let lines = filter_lines(state, of, theme, lines);
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
     let place = centered(area, columns, rows);
-    clear(theme, place, buf);
     let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(place.height.saturating_sub(2)));
     let note = if below > 0 { format!("{below} more: PgDn  Esc closes") } else { String::from("Esc closes") };
     let note = [span(note, theme.style(Slot::Muted))];
-    let frame = PaneFrame { title: &title, note: &note, focused: true, boxed: true };
-    let inner = draw_frame(state, theme, place, buf, &frame);
-    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
-    let most = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_sub(room.height);
-    write(state, &lines, scroll.min(most), room, buf);
+    let inner = draw_popup(state, theme, &title, &note, place, buf);
+    TextView::new(state, &lines).scroll(scroll).render(inset(inner), buf);
 }
 
 /// Returns the title and lines of a page.
-fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, Vec<Line>) {
+fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, Vec<Vec<Span>>) {
     let context = DrawContext::new(state, theme);
     let text_width = columns.saturating_sub(4);
     match of {
@@ -161,18 +156,12 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
     }
 }
 
-pub(crate) fn write(state: &State, lines: &[Line], scroll: u16, area: Rect, buf: &mut Buffer) {
-    for (row, line) in lines.iter().skip(usize::from(scroll)).take(usize::from(area.height)).enumerate() {
-        LineWriter::new(buf, area, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
-    }
-}
-
-fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<Line> {
+fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let Some(line) = state.events.line(serial) else {
         return vec![vec![span("this event has been discarded", muted)]];
     };
-    let mut lines: Vec<Line> =
+    let mut lines: Vec<Vec<Span>> =
         wrap(&line.text, columns).into_iter().map(|text| vec![span(text, tone_style(theme, line.tone))]).collect();
     lines.push(Vec::new());
     let text = theme.style(Slot::Text);
@@ -199,10 +188,6 @@ pub(crate) fn label(word: &str) -> String {
 }
 
 /// Formats a label and a value, wrapping the value as needed.
-pub(crate) fn labeled(word: &str, value: &str, slot: Slot, theme: &Theme, columns: u16) -> Vec<Line> {
-    let muted = theme.style(Slot::Muted);
-    let parts = wrap(value, columns.saturating_sub(LABEL_WIDTH as u16)).into_iter().enumerate();
-    parts
-        .map(|(at, part)| vec![span(label(if at == 0 { word } else { "" }), muted), span(part, theme.style(slot))])
-        .collect()
+pub(crate) fn labeled(word: &str, value: &str, slot: Slot, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
+    labeled_lines(theme, word, LABEL_WIDTH, value, theme.style(slot), columns)
 }

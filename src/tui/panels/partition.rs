@@ -3,23 +3,28 @@
 //! The cluster is unchanged until the draft is applied.
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::{Position, Rect};
+use ratatui::widgets::Widget;
 
+use super::nodes;
 use crate::insight;
 use crate::model::{ClusterView, ExpectedWrites, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::PartitionAction;
+use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
+use crate::tui::layout::{self, split_rows};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::context::DrawContext;
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
-use crate::tui::widgets::text::{sanitize, span};
+use crate::tui::widgets::frame::draw_popup;
+use crate::tui::widgets::text::{sanitize, spacer, span, width};
 use crate::tui::widgets::writer::LineWriter;
-use crate::tui::{command, layout};
+use crate::tui::widgets::{TableColumn, TableRow, TableView};
 
 /// The number of groups, which are named a to f.
 pub const GROUPS: usize = 6;
@@ -337,26 +342,26 @@ fn shift(draft: &mut PartitionDraft, right: bool) {
 
 pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let context = DrawContext::new(state, theme);
-    let EditorLayout { place, label, first, rows } = EditorLayout::new(draft, area, layout::name_width(state));
-    clear(theme, place, buf);
+    let EditorLayout { place, label, rows: visible, .. } = EditorLayout::new(draft, area, layout::name_width(state));
     let muted = theme.style(Slot::Muted);
     let note = [span("a draft: nothing changes until Enter", muted)];
-    let frame = PaneFrame { title: "Partition", note: &note, focused: true, boxed: true };
-    let inner = draw_frame(state, theme, place, buf, &frame);
+    let inner = draw_popup(state, theme, "Partition", &note, place, buf);
 
     let heading = theme.style(Slot::Heading);
-    let mut pen = LineWriter::new(buf, inner, 0, state);
-    pen.field(&[span("  node", heading)], label + 1, false);
+    let mut titles = vec![span("  node", heading), spacer(label + 1 - width("  node"))];
+    let mut columns = nodes::label_columns(state, 15);
     for (group, letter) in LETTERS.iter().enumerate() {
-        pen.field(&[span(*letter, theme.style(Slot::group(group)))], EditorLayout::GROUP, false);
+        titles.extend([span(*letter, theme.style(Slot::group(group))), spacer(EditorLayout::GROUP - 1)]);
+        columns.push(TableColumn::left(u16::from(group == 0), EditorLayout::GROUP));
     }
-    pen.put("alone", heading);
+    titles.push(span("alone", heading));
+    let header = TableRow { cells: Vec::new(), rest: titles };
+    let rows = draft.places.iter().enumerate();
+    let rows = rows.map(|(index, (id, side))| table_row(&context, *id, *side, index == draft.cursor)).collect();
+    let [table_area, _] = split_rows(inner, [Length(visible as u16 + 1), Fill(1)]);
+    TableView { state, theme, columns, header, rows, selected: Some(draft.cursor) }.render(table_area, buf);
 
-    for (row, (id, side)) in draft.places.iter().enumerate().skip(first).take(rows) {
-        let y = u16::try_from(row - first + 1).unwrap_or(u16::MAX);
-        draw_node(&context, *id, *side, row == draft.cursor, label, inner, y, buf);
-    }
-    let mut y = u16::try_from(rows).unwrap_or(u16::MAX).saturating_add(2);
+    let mut y = table_area.height + 1;
     for (side, members) in &draft.sides() {
         draw_side(&context, *side, members, inner, y, buf);
         y += 1;
@@ -386,44 +391,17 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     }
 }
 
-#[expect(clippy::too_many_arguments, reason = "a row is drawn at one place, with all that the editor knows")]
-fn draw_node(
-    context: &DrawContext<'_>,
-    id: NodeId,
-    side: Side,
-    picked: bool,
-    label: u16,
-    inner: Rect,
-    y: u16,
-    buf: &mut Buffer,
-) {
+fn table_row(context: &DrawContext<'_>, id: NodeId, side: Side, is_selected: bool) -> TableRow {
     let theme = context.theme;
-    if picked && y < inner.height {
-        buf.set_style(Rect { y: inner.y + y, height: 1, ..inner }.intersection(buf.area), theme.style(Slot::Selection));
-    }
     let role = context.view.node(id).map(|node| context.role(node, false));
     let (role, style) = role.unwrap_or_else(|| (String::from("?"), theme.style(Slot::Unknown)));
-    let mut pen = LineWriter::new(buf, inner, y, context.state);
-    let start = pen.column();
-    pen.field(&[span(if picked { context.glyphs.mark } else { " " }, theme.style(Slot::Key))], 2, false);
-    pen.field(&[span(id.to_string(), style)], layout::name_width(context.state), false).skip(1);
-    pen.field(&[span(role, style)], 15, false);
-    pen.to(start + label + 1);
-    for (group, letter) in LETTERS.iter().enumerate() {
-        let here = side == Side::Group(group);
-        let spans = if here {
-            span(*letter, theme.style(Slot::group(group)))
-        } else {
-            span(context.glyphs.dot, theme.style(Slot::EntryMissing))
-        };
-        pen.field(&[spans], EditorLayout::GROUP, false);
-    }
-    let alone = if side == Side::Alone {
-        span("0", theme.style(Slot::Warn))
-    } else {
-        span(context.glyphs.dot, theme.style(Slot::EntryMissing))
+    let side_cell = |column: Side, symbol: &'static str, slot: Slot| {
+        let (symbol, slot) = if side == column { (symbol, slot) } else { (context.glyphs.dot, Slot::EntryMissing) };
+        vec![span(symbol, theme.style(slot))]
     };
-    pen.spans(&[alone]);
+    let mut cells = nodes::label_cells(context, id, span(role, style), is_selected);
+    cells.extend((0..GROUPS).map(|group| side_cell(Side::Group(group), LETTERS[group], Slot::group(group))));
+    TableRow { cells, rest: side_cell(Side::Alone, "0", Slot::Warn) }
 }
 
 fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: Rect, y: u16, buf: &mut Buffer) {
@@ -442,10 +420,10 @@ fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: R
     };
     let names: Vec<String> = members.iter().map(ToString::to_string).collect();
     let mut pen = LineWriter::new(buf, inner, y, context.state);
-    pen.skip(2).field(&[span(name, style)], 6, false);
+    pen.skip(2).field(&[span(name, style)], 6);
     let columns = (inner.width / 4).clamp(10, 24);
-    pen.field(&[span(names.join(" "), theme.style(Slot::Text))], columns, false).skip(1);
+    pen.field(&[span(names.join(" "), theme.style(Slot::Text))], columns).skip(1);
 
-    pen.field(&[span(word, theme.style(slot))], 14, false).skip(1);
+    pen.field(&[span(word, theme.style(slot))], 14).skip(1);
     pen.put(then, theme.style(Slot::Muted));
 }

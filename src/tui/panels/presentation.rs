@@ -5,7 +5,9 @@
 use std::sync::Arc;
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::{diagram, log};
 use crate::drill::scene::{Scene, Show};
@@ -15,12 +17,13 @@ use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
 use crate::tui::glyphs::Glyphs;
-use crate::tui::layout::{self, Areas};
+use crate::tui::layout::{self, Areas, split_rows};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{browse, request, send, toast, warn};
+use crate::tui::widgets::TextView;
 use crate::tui::widgets::big_text::{self, PixelSize};
-use crate::tui::widgets::text::{span, spans_width, wrap};
+use crate::tui::widgets::text::{spacer, span, spans_width, wrap};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::units::or_dash;
 
@@ -149,14 +152,12 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     take(u16::from(is_tall));
     let words = narration(state, show, area.width.saturating_sub(4).min(110));
     let place = take(NARRATION_HEIGHT.max(words.len() as u16));
-    for (row, (line, slot)) in (0..).zip(&words) {
-        LineWriter::new(buf, place, row, state).skip(2).put(line, theme.style(*slot));
-    }
-    let left = below.height;
-    let logs = log_rows(state, show, left);
+    let lines: Vec<_> = words.into_iter().map(|(line, slot)| vec![spacer(2), span(line, theme.style(slot))]).collect();
+    TextView::new(state, &lines).render(place, buf);
+    let [diagram_area, log_area] = split_rows(below, [Fill(1), Length(log_rows(state, show, below.height))]);
     let areas = Areas {
-        picture: Rect { height: left - logs, ..below },
-        log: Rect { y: below.y + left - logs, height: logs, ..below },
+        picture: diagram_area,
+        log: log_area,
         nodes: Rect::ZERO,
         is_joined: false,
         ..layout::areas(state.width, state.height, state)
@@ -211,9 +212,9 @@ pub(crate) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: Pixe
         [leader] => (format!("{} leads  term {}", leader.id, or_dash(leader.term)), Slot::Leader),
         [] => (String::from("No leader"), Slot::Bad),
     };
-    for (row, line) in (0..).zip(big_text::rows(&text, dots)) {
-        LineWriter::new(buf, area, row, state).skip(2).put(&line, theme.style(slot));
-    }
+    let lines: Vec<_> =
+        big_text::rows(&text, dots).into_iter().map(|line| vec![spacer(2), span(line, theme.style(slot))]).collect();
+    TextView::new(state, &lines).render(area, buf);
 }
 
 /// Returns the step's narration, its result, and any question for the audience.

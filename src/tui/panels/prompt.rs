@@ -11,6 +11,7 @@ use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::MessageKind;
 use crate::tui::action::{BrowseAction, PromptAction};
+use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event::{Key, KeyCode};
@@ -18,7 +19,7 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::frame::clear;
-use crate::tui::widgets::text::{sanitize, width};
+use crate::tui::widgets::text::{sanitize, tone_style, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::util::text::is_safe;
 
@@ -484,8 +485,37 @@ fn words_for(grammar: Grammar, view: &ClusterView, part: &str, begun: &str) -> V
     }
 }
 
+/// Draws the prompt in `area`, and its completions, error or forecast in the rows above.
+pub(crate) fn draw(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let above = Rect { y: area.y.saturating_sub(1), ..area };
+    draw_prompt_line(state, prompt, theme, area, buf);
+    if let Some(completions) = &prompt.completions {
+        draw_completions(state, completions, theme, Rect { y: above.y.saturating_sub(1), ..area }, buf);
+        clear(theme, above, buf);
+    }
+    let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
+    let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone_style(theme, toast.tone)));
+    let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
+    let usage = typed.and_then(|prompt| command::usage(state.grammar, prompt.input.value()));
+    let forecast = typed
+        .and_then(|prompt| command::forecast(state.grammar, state.capabilities, &state.view, prompt.input.value()));
+    if let Some((text, style)) = message.or(toast) {
+        clear(theme, above, buf);
+        LineWriter::new(buf, above, 0, state).skip(1).put(text, style);
+    } else if let Some(forecast) = forecast {
+        clear(theme, above, buf);
+        let slot = if forecast.is_ok() { Slot::Text } else { Slot::Bad };
+        let text = forecast.unwrap_or_else(|why| why);
+        LineWriter::new(buf, above, 0, state).skip(1).put(&text, theme.style(slot));
+    } else if let Some((how, what)) = usage {
+        clear(theme, above, buf);
+        let mut pen = LineWriter::new(buf, above, 0, state);
+        pen.skip(1).put(how, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
+    }
+}
+
 /// Draws as many completions as fit, including the selected one.
-pub(crate) fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row: Rect, buf: &mut Buffer) {
+fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row: Rect, buf: &mut Buffer) {
     let Completions { words, selected } = completions;
     let columns =
         |first: usize| words[first..=*selected].iter().map(|word| usize::from(width(word)) + 2).sum::<usize>();
@@ -497,7 +527,7 @@ pub(crate) fn draw_completions(state: &State, completions: &Completions, theme: 
     }
 }
 
-pub(crate) fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
+fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let label = match prompt.kind.label() {
         ":" => String::from(":"),
         label => format!("{label}> "),

@@ -1,16 +1,20 @@
 //! The side panels for clients, load and faults, shown on wide screens.
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
+use ratatui::widgets::Widget;
 
 use super::health::{describe_alarm, describe_fault};
 use crate::model::{Access, Hosting, Operation, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
 use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::{split_columns, split_rows};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::frame::{PaneFrame, draw_frame};
+use crate::tui::widgets::TextView;
+use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
 use crate::tui::widgets::text::{Span, sanitize, span};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::units::{clock, duration, rate, size};
@@ -33,32 +37,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         draw_lines(state, theme, &title(state, "Load and faults"), &lines, area, buf);
         return;
     }
-    // In a band the two stand side by side.
-    if area.width >= 70 {
-        let left = Rect { width: (area.width * 2 / 5).clamp(30, 40), ..area };
-        let right = Rect { x: area.x + left.width, width: area.width - left.width, ..area };
-        draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), left, buf);
-        draw_lines(
-            state,
-            theme,
-            &title(state, "Faults"),
-            &fault_lines(state, theme, right.height.saturating_sub(2)),
-            right,
-            buf,
-        );
-        return;
-    }
-    let top = Rect { height: CLIENTS_HEIGHT.min(area.height), ..area };
-    let bottom = Rect { y: area.y + top.height, height: area.height - top.height, ..area };
-    draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), top, buf);
-    draw_lines(
-        state,
-        theme,
-        &title(state, "Faults"),
-        &fault_lines(state, theme, bottom.height.saturating_sub(2)),
-        bottom,
-        buf,
-    );
+    let [clients_area, faults_area] = if area.width >= 70 {
+        split_columns(area, [Length((area.width * 2 / 5).clamp(30, 40)), Fill(1)])
+    } else {
+        split_rows(area, [Length(CLIENTS_HEIGHT), Fill(1)])
+    };
+    draw_lines(state, theme, "Clients of this console", &client_lines(state, theme), clients_area, buf);
+    let lines = fault_lines(state, theme, faults_area.height.saturating_sub(2));
+    draw_lines(state, theme, &title(state, "Faults"), &lines, faults_area, buf);
 }
 
 fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], area: Rect, buf: &mut Buffer) {
@@ -66,12 +52,10 @@ fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], ar
         return;
     }
     let inner = draw_frame(state, theme, area, buf, &PaneFrame { title, note: &[], focused: false, boxed: true });
-    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let room = inset(inner);
     let height = usize::from(room.height);
     let fits = if lines.len() > height { height.saturating_sub(1) } else { height };
-    for (row, line) in lines.iter().take(fits).enumerate() {
-        LineWriter::new(buf, room, u16::try_from(row).unwrap_or(u16::MAX), state).spans(line);
-    }
+    TextView::new(state, &lines[..fits.min(lines.len())]).render(room, buf);
     if lines.len() > height {
         let more =
             format!("{} more lines: {} shows all", lines.len() - fits, state.keymap.key_of(BrowseAction::Faults));

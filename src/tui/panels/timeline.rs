@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 
 use super::events;
@@ -16,11 +17,12 @@ use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event_log::{EventCursor, EventLine, event_time_us};
 use crate::tui::glyphs::Glyphs;
+use crate::tui::layout::split_rows;
 use crate::tui::seek::Seek;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{toast, warn};
-use crate::tui::widgets::frame::{PaneFrame, clear, draw_frame};
+use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::text::utc;
@@ -197,13 +199,11 @@ struct Lanes<'a> {
 }
 
 pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    clear(theme, area, buf);
     let muted = theme.style(Slot::Muted);
     let span_name = SPANS.get(timeline.span).map_or("", |(_, name)| *name);
     let note = [span(format!("{span_name}  + - zoom"), muted)];
-    let frame = PaneFrame { title: "Timeline", note: &note, focused: true, boxed: true };
-    let inner = draw_frame(state, theme, area, buf, &frame);
-    let room = Rect { x: inner.x + 1, width: inner.width.saturating_sub(2), ..inner };
+    let inner = draw_popup(state, theme, "Timeline", &note, area, buf);
+    let room = inset(inner);
     let (from_us, to_us) = timeline.window(state.view.now_us);
     let columns = room.width.saturating_sub(LABEL_WIDTH);
     if columns == 0 || room.height == 0 {
@@ -238,7 +238,7 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
         buf.set_style(line.intersection(buf.area), theme.style(Slot::Selection));
         LineWriter::new(buf, line, 0, state).put(glyphs.below, theme.style(Slot::Key));
     }
-    let below = Rect { y: room.y + row.min(room.height), height: room.height.saturating_sub(row), ..room };
+    let [_, below] = split_rows(room, [Length(row.min(room.height)), Fill(1)]);
     lanes.moment(at_us, cells.get(usize::from(column)), timeline.at_us.is_none(), below, buf);
 }
 
@@ -497,7 +497,7 @@ impl Lanes<'_> {
         let lines = self.state.events.lines.iter().rev().filter(by_then);
         for (row, line) in (1..area.height).zip(lines) {
             let mut pen = LineWriter::new(buf, area, row, self.state);
-            pen.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH, false).skip(1);
+            pen.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
             let text = truncate_at_word(&self.glyphs.spell(&line.text), pen.left(), self.glyphs);
             pen.put(&text, tone_style(self.theme, line.tone));
         }

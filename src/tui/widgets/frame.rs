@@ -3,9 +3,10 @@
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
+use ratatui::widgets::{Block, Borders, Clear, Widget};
 
 use super::text::{Span, spans_width, width};
-use super::writer::{LineWriter, cells};
+use super::writer::LineWriter;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::layout;
 use crate::tui::state::State;
@@ -69,22 +70,19 @@ pub(crate) fn draw_border(area: Rect, buf: &mut Buffer, glyphs: &Glyphs, is_heav
     } else {
         (glyphs.horizontal, glyphs.vertical, glyphs.corners)
     };
-    let (right, bottom) = (area.right() - 1, area.bottom() - 1);
-    for y in [area.y, bottom] {
-        for cell in cells(buf, area.x, y, area.width) {
-            cell.set_symbol(line).set_style(style);
-        }
-    }
-    if area.height > 1 && area.width > 1 {
-        for y in area.y..area.bottom() {
-            buf[(area.x, y)].set_symbol(side).set_style(style);
-            buf[(right, y)].set_symbol(side).set_style(style);
-        }
-        let places = [(area.x, area.y), (right, area.y), (area.x, bottom), (right, bottom)];
-        for (place, corner) in places.into_iter().zip(corners) {
-            buf[place].set_symbol(corner);
-        }
-    }
+    let [top_left, top_right, bottom_left, bottom_right] = corners;
+    let symbols = ratatui::symbols::border::Set {
+        top_left,
+        top_right,
+        bottom_left,
+        bottom_right,
+        vertical_left: side,
+        vertical_right: side,
+        horizontal_top: line,
+        horizontal_bottom: line,
+    };
+    let borders = if area.height > 1 && area.width > 1 { Borders::ALL } else { Borders::TOP | Borders::BOTTOM };
+    Block::new().borders(borders).border_set(symbols).border_style(style).render(area, buf);
 }
 
 /// Clears `area` for a pop-up.
@@ -98,10 +96,24 @@ pub(crate) fn clear(theme: &Theme, area: Rect, buf: &mut Buffer) {
             }
         }
     }
-    for y in area.y..area.bottom() {
-        for x in area.x..area.right() {
-            buf[(x, y)].reset();
-        }
-    }
+    Clear.render(area, buf);
     buf.set_style(area, theme.style(Slot::Background).patch(theme.style(Slot::Overlay)));
+}
+
+/// Clears `area`, draws a pop-up's frame, and returns the inner area.
+pub(crate) fn draw_popup(
+    state: &State,
+    theme: &Theme,
+    title: &str,
+    note: &[Span],
+    area: Rect,
+    buf: &mut Buffer,
+) -> Rect {
+    clear(theme, area, buf);
+    draw_frame(state, theme, area, buf, &PaneFrame { title, note, focused: true, boxed: true })
+}
+
+/// Returns `area` without one column of padding on each side.
+pub(crate) const fn inset(area: Rect) -> Rect {
+    Rect { x: area.x + 1, width: area.width.saturating_sub(2), ..area }
 }

@@ -12,13 +12,13 @@ use crate::tui::theme::{Slot, Theme};
 use crate::util::text;
 
 /// Text is truncated at a word boundary if that wastes at most this many columns.
-pub(crate) const WORD_MAX: u16 = 12;
+const WORD_MAX: u16 = 12;
 
 /// Text in one style.
-pub(crate) type Span = (Cow<'static, str>, Style);
+pub(crate) type Span = ratatui::text::Span<'static>;
 
 pub(crate) fn span(text: impl Into<Cow<'static, str>>, style: Style) -> Span {
-    (text.into(), style)
+    Span::styled(text, style)
 }
 
 /// Returns the display width of `text`.
@@ -35,7 +35,7 @@ pub(crate) fn padded(text: &str, columns: u16) -> String {
 
 /// Returns the total display width of `spans`.
 pub(crate) fn spans_width(spans: &[Span]) -> u16 {
-    spans.iter().map(|(text, _)| width(text)).fold(0, u16::saturating_add)
+    spans.iter().map(|span| width(&span.content)).fold(0, u16::saturating_add)
 }
 
 /// Truncates `text` to `columns`, ending it with an ellipsis.
@@ -112,6 +112,39 @@ pub(crate) fn tone_style(theme: &Theme, tone: Tone) -> Style {
         Tone::Warn => Slot::Warn,
         Tone::Bad => Slot::Bad,
     })
+}
+
+/// Converts `text` to the symbol set and truncates it to `columns`, preferably between words.
+pub(crate) fn fit<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
+    let text = glyphs.spell(text);
+    if width(&text) <= columns {
+        return text;
+    }
+    let at_word = truncate_at_word(&text, columns, glyphs);
+    Cow::Owned(if width(&at_word) + WORD_MAX >= columns {
+        at_word
+    } else {
+        truncate(&text, columns, glyphs).into_owned()
+    })
+}
+
+/// Fits a line into `columns`. Unlike ratatui's clipping, this marks truncation with an ellipsis.
+pub(crate) fn fit_spans(mut spans: Vec<Span>, mut columns: u16, glyphs: &Glyphs) -> Vec<Span> {
+    for part in &mut spans {
+        let is_gap = part.style == Style::new() && part.content.trim_start().is_empty();
+        if is_gap && width(&part.content) > columns {
+            *part = spacer(columns);
+        } else if let Cow::Owned(fitted) = fit(&part.content, columns, glyphs) {
+            part.content = Cow::Owned(fitted);
+        }
+        columns = columns.saturating_sub(width(&part.content));
+    }
+    spans
+}
+
+/// Returns unstyled blank space of the given width.
+pub(crate) fn spacer(columns: u16) -> Span {
+    Span::raw(" ".repeat(usize::from(columns)))
 }
 
 /// Escapes control and invisible characters for display.

@@ -1,19 +1,17 @@
 //! Writes styled text at exact positions in a row, never outside the given area.
 
-use std::borrow::Cow;
-
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
 use ratatui::style::Style;
 
-use super::text::{Span, WORD_MAX, spans_width, truncate, truncate_at_word, width};
+use super::text::{Span, fit};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 
 /// Returns a run of cells in one row, which must lie within the buffer. This is faster than
 /// indexing each cell.
-pub(crate) fn cells(buf: &mut Buffer, x: u16, y: u16, columns: u16) -> &mut [Cell] {
+fn cells(buf: &mut Buffer, x: u16, y: u16, columns: u16) -> &mut [Cell] {
     let first = if columns == 0 { 0 } else { buf.index_of(x, y) };
     &mut buf.content[first..first + usize::from(columns)]
 }
@@ -68,18 +66,15 @@ impl<'b> LineWriter<'b> {
             return self;
         }
         if room > 0 {
-            let text = self.glyphs.spell(text);
-            let at_word = (width(&text) > room).then(|| truncate_at_word(&text, room, self.glyphs));
-            let at_word = at_word.filter(|kept| width(kept) + WORD_MAX >= room);
-            let text = at_word.map_or_else(|| truncate(&text, room, self.glyphs), Cow::Owned);
+            let text = fit(text, room, self.glyphs);
             (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(room), style);
         }
         self
     }
 
     pub(crate) fn spans(&mut self, spans: &[Span]) -> &mut Self {
-        for (text, style) in spans {
-            self.put(text, *style);
+        for span in spans {
+            self.put(&span.content, span.style);
         }
         self
     }
@@ -96,12 +91,8 @@ impl<'b> LineWriter<'b> {
     }
 
     /// Writes left-aligned spans into a field of fixed width.
-    pub(crate) fn field(&mut self, spans: &[Span], columns: u16, to_right: bool) -> &mut Self {
+    pub(crate) fn field(&mut self, spans: &[Span], columns: u16) -> &mut Self {
         let end = self.x.saturating_add(columns);
-        let used = spans_width(spans);
-        if to_right {
-            self.skip(columns.saturating_sub(used));
-        }
         let right = self.right;
         self.right = self.right.min(end);
         self.spans(spans);

@@ -33,8 +33,8 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     let votes = context.votes_in(node.id).map(|word| span(word, theme.style(Slot::Info)));
     let snapshot = node.status().map(|status| status.snapshot).filter(|index| index.0 > 0 && !has_table);
     let snapshot = snapshot.map(|index| span(format!("snapshot up to {index}"), theme.style(Slot::Info)));
-    let snapshot = snapshot.filter(|(text, _)| width(text) + 2 <= edge.width);
-    if let Some((word, style)) = votes.or_else(|| context.side(node.id)).or(snapshot) {
+    let snapshot = snapshot.filter(|label| width(&label.content) + 2 <= edge.width);
+    if let Some(Span { content: word, style }) = votes.or_else(|| context.side(node.id)).or(snapshot) {
         LineWriter::new(buf, edge, card.height - 1, state).put(&format!(" {word} "), reset_weight(style));
     }
 
@@ -105,7 +105,7 @@ pub(crate) fn draw_tile(context: &DrawContext<'_>, node: &NodeView, tile: Rect, 
     if tile.width >= 9 {
         pen.put(if is_selected { context.glyphs.mark } else { " " }, theme.style(Slot::Key));
     }
-    pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state), false);
+    pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state));
     let sign = Glyphs::node(context.glyphs, node);
     pen.skip(u16::from(tile.width >= 9)).put(if tile.width >= 17 { &role } else { sign }, style);
     let lag = context.view.lag(node).filter(|lag| *lag > 0).map(|lag| format!(" lag {lag}"));

@@ -7,7 +7,9 @@ mod heat;
 pub mod placement;
 
 use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
+use ratatui::widgets::Widget;
 
 use self::placement::Placement;
 use super::presentation::active_show;
@@ -56,30 +58,45 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
         return;
     }
-    let context = DrawContext::new(state, theme);
-    // A presentation shows its own text instead of the caption.
-    let room = if is_staged { inner } else { placement::node_area(inner) };
-    let nodes = state.seats.order(&state.view);
-    let places = placement::place_nodes(room, nodes.len());
-    let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
-    match &places {
-        Placement::Heat(cells) => heat::draw(&context, cells, room, buf),
-        Placement::Ring(_) => canvas::draw(&context, &placed, room, buf),
-        Placement::Grid(_) | Placement::Tiles(_) => {}
-    }
-    for (node, place) in placed {
-        match places {
-            Placement::Ring(_) | Placement::Grid(_) => cards::draw_card(&context, node, place, has_table, buf),
-            Placement::Tiles(_) => cards::draw_tile(&context, node, place, buf),
-            Placement::Heat(_) => {}
+    Diagram { context: DrawContext::new(state, theme), has_table }.render(inner, buf);
+}
+
+/// A widget that draws the nodes, the links and messages between them, and a caption.
+struct Diagram<'a> {
+    context: DrawContext<'a>,
+    /// Whether the node table is also on screen, so that cards can omit the indexes.
+    has_table: bool,
+}
+
+impl Widget for Diagram<'_> {
+    fn render(self, area: Rect, buf: &mut Buffer) {
+        let Self { context, has_table } = self;
+        let DrawContext { state, theme, .. } = context;
+        let is_staged = active_show(state).is_some();
+        // A presentation shows its own text instead of the caption.
+        let room = if is_staged { area } else { placement::node_area(area) };
+        let nodes = state.seats.order(&state.view);
+        let places = placement::place_nodes(room, nodes.len());
+        let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
+        match &places {
+            Placement::Heat(cells) => heat::draw(&context, cells, room, buf),
+            Placement::Ring(_) => canvas::draw(&context, &placed, room, buf),
+            Placement::Grid(_) | Placement::Tiles(_) => {}
         }
-    }
-    if room != inner {
-        let pen = &mut LineWriter::new(buf, inner, inner.height - 1, state);
-        match places {
-            _ if state.view.members.is_joint() => draw_majorities(&context, pen),
-            Placement::Heat(_) => heat::legend(&context, pen),
-            _ => _ = pen.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
+        for (node, place) in placed {
+            match places {
+                Placement::Ring(_) | Placement::Grid(_) => cards::draw_card(&context, node, place, has_table, buf),
+                Placement::Tiles(_) => cards::draw_tile(&context, node, place, buf),
+                Placement::Heat(_) => {}
+            }
+        }
+        if room != area {
+            let pen = &mut LineWriter::new(buf, area, area.height - 1, state);
+            match places {
+                _ if state.view.members.is_joint() => draw_majorities(&context, pen),
+                Placement::Heat(_) => heat::legend(&context, pen),
+                _ => _ = pen.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
+            }
         }
     }
 }
@@ -89,6 +106,8 @@ fn reset_weight(style: Style) -> Style {
     Style::new().remove_modifier(Modifier::BOLD | Modifier::DIM).patch(style)
 }
 
+/// Describes what the cluster is doing. The caption uses the same view as the diagram, so the two
+/// always agree.
 pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     let view = &*insight::as_running(view);
     insight::up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
