@@ -35,12 +35,15 @@ type Frame = [Vec<String>; 2];
 /// Plays the scenes on a session, and returns the image. An error says why a step did not finish.
 pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
     let mut state = State::new(session.view.borrow().clone(), session.capabilities);
-    (state.stage, state.picture) = (Presentation::begin(scenes), true);
+    state.presentation = Presentation::begin(scenes);
+    state.layout.show_diagram(true);
     update(&mut state, UiEvent::Resize { width: SCREEN.width, height: SCREEN.height });
     let image = Rect { height: SCREEN.height - KEY_ROWS, ..SCREEN };
-    let (mut frames, mut began_ms, mut ready_ms) = (Vec::new(), 0, 0);
+    let mut frames = Vec::new();
+    let mut began_ms = 0;
+    let mut ready_ms = 0;
     while let Some(show) = active_show(&state) {
-        let now_ms = state.now_ms + TICK_MS;
+        let now_ms = state.clock.now_ms() + TICK_MS;
         let is_late = now_ms > began_ms + STEP_TIMEOUT_MS;
         if let Some(why) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
             return Err(why);
@@ -59,7 +62,8 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
             break;
         } else if ready_ms > READING_MS || show.asks() {
             events.push(UiEvent::Key(Key::plain(KeyCode::PageDown)));
-            (began_ms, ready_ms) = (now_ms, 0);
+            began_ms = now_ms;
+            ready_ms = 0;
         }
         events.extend(std::iter::from_fn(|| session.observations.try_recv().ok()).map(UiEvent::Observed));
         events.push(UiEvent::View(session.view.borrow().clone()));

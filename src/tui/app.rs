@@ -20,7 +20,7 @@ use super::panels::presentation::Presentation;
 use super::panels::{drills, groups, page, tour};
 use super::replay::{self, Replay};
 use super::seek::Seek;
-use super::state::{InputMode, State};
+use super::state::{DisplayState, InputMode, State};
 use super::terminal::Screen;
 use super::widgets::text::sanitize;
 use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
@@ -45,9 +45,9 @@ const SLOW_FRAME: Duration = Duration::from_millis(50);
 pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let session = Session::ended(replay::CAPABILITIES);
     let mut window = App::open(session, options)?;
-    window.state.gone = true;
-    window.state.is_layout_automatic = window.options.picture.is_none();
-    let mut replay = Replay::of_file(recording, window.state.grammar);
+    window.state.connection.close();
+    window.state.layout.set_automatic(window.options.picture.is_none());
+    let mut replay = Replay::of_file(recording, window.state.connection.grammar());
     replay.skip_startup();
     window.look_back(replay);
     layout::apply_automatic(window.shown_mut());
@@ -60,10 +60,12 @@ pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<Exi
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut window = App::open(session, options)?;
-    window.state.selects_leader = window.state.capabilities.is_own;
-    window.state.stage = Presentation::begin(std::mem::take(&mut window.options.scenes));
-    window.state.picture |= window.state.stage.is_some();
-    window.state.is_layout_automatic = window.options.picture.is_none() && window.state.stage.is_none();
+    window.state.panels.nodes.set_selects_leader(window.state.connection.capabilities().is_own);
+    window.state.presentation = Presentation::begin(std::mem::take(&mut window.options.scenes));
+    if window.state.presentation.is_some() {
+        window.state.layout.show_diagram(true);
+    }
+    window.state.layout.set_automatic(window.options.picture.is_none() && window.state.presentation.is_none());
     layout::apply_automatic(&mut window.state);
     if let Some(notice) = window.options.attachment.notice.take() {
         update::toast(&mut window.state, Tone::Warn, sanitize(&notice));
@@ -114,22 +116,22 @@ impl App {
         let drills = DrillTask::new(shared, options.write_report);
         let first = session.view.borrow_and_update().clone();
         let mut state = State::new(first, session.capabilities);
-        state.grammar = Grammar::new(session.commands);
+        state.connection.set_grammar(Grammar::new(session.commands));
         let variable = |name: &str| std::env::var(name).ok();
-        state.ascii = options.ascii || theme.colours.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable));
-        state.theme.clone_from(&theme.colours.name);
+        state.display.set_ascii(options.ascii || theme.colours.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable)));
         state.keymap = options.keymap.clone();
-        state.attachment = options.attachment.clone();
-        state.motion = options.motion;
-        state.picture = options.picture == Some(true);
-        state.columns.clone_from(&options.columns);
+        state.connection.attachment_mut().clone_from(&options.attachment);
+        state.display.set_animated(options.motion);
+        state.layout.show_diagram(options.picture == Some(true));
+        state.panels.nodes.set_columns(options.columns.clone());
         // Over SSH, leave the mouse to the terminal, because selecting text matters more than
         // clicking.
-        state.mouse = options.mouse && !is_over_ssh();
+        state.display.set_mouse(options.mouse && !is_over_ssh());
         let mut screen = Screen::take().map_err(TuiError::Terminal)?;
-        screen.use_mouse(state.mouse).map_err(TuiError::Terminal)?;
+        screen.use_mouse(state.display.has_mouse()).map_err(TuiError::Terminal)?;
         let kept_bytes = if options.record.is_some() { KEPT_BYTES_FOR_FILE } else { KEPT_BYTES };
-        let (past, recorder) = (None, SessionRecorder::new(kept_bytes));
+        let past = None;
+        let recorder = SessionRecorder::new(kept_bytes);
         let branches = Branches::default();
         let mut window = Self {
             session,
@@ -161,12 +163,13 @@ impl App {
     /// Displays `replay` instead of the live state.
     fn look_back(&mut self, replay: Replay) {
         // Keep the simulation capability, because a simulation can branch from a past moment.
-        let simulation = self.state.capabilities.simulation;
+        let simulation = self.state.connection.capabilities().simulation;
         let capabilities = crate::model::Capabilities { simulation, ..replay::CAPABILITIES };
-        let mut state = State { capabilities, tour: None, stage: None, drill: None, toast: None, ..self.state.clone() };
-        state.asked.clear();
+        let mut state = State { tour: None, presentation: None, drill: None, toast: None, ..self.state.clone() };
+        state.connection.set_capabilities(capabilities);
+        state.requests.clear_pending();
         replay.show(&mut state);
-        self.past = Some(Box::new(ActiveReplay { replay, played_ms: state.now_ms, state }));
+        self.past = Some(Box::new(ActiveReplay { replay, played_ms: state.clock.now_ms(), state }));
     }
 
     /// Moves within the history, entering or leaving replay mode as needed.
@@ -177,7 +180,7 @@ impl App {
         let Some(past) = &mut self.past else { return };
         let is_live = past.replay.position().is_live;
         let is_inside = past.replay.seek(seek) && seek != Seek::Last;
-        past.played_ms = past.state.now_ms;
+        past.played_ms = past.state.clock.now_ms();
         past.replay.show(&mut past.state);
         if is_live && !is_inside {
             self.return_to_now();
@@ -187,24 +190,16 @@ impl App {
     /// Leaves replay mode, keeping the display settings and selection made during the replay.
     fn return_to_now(&mut self) {
         let Some(past) = self.past.take() else { return };
-        let State { focus, zoomed, picture, selected, filters, order, ascii, motion, mouse, .. } = past.state;
-        (self.state.focus, self.state.zoomed, self.state.picture, self.state.filters) =
-            (focus, zoomed, picture, filters);
-        self.state.shows_all_events = past.state.shows_all_events;
-        self.state.is_layout_automatic = past.state.is_layout_automatic;
-        (self.state.order, self.state.ascii, self.state.motion, self.state.mouse) = (order, ascii, motion, mouse);
-        if self.state.view.node(selected).is_some() {
-            self.state.selected = selected;
-        }
-        self.state.flights = Flights::default();
-        self.state.dirty = true;
+        self.state.copy_preferences(&past.state);
+        self.state.panels.diagram.set_flights(Flights::default());
+        self.state.display.invalidate();
     }
 
     /// Advances the replay if it is playing.
     fn play(&mut self) {
         let Some(past) = self.past.as_mut().filter(|past| past.replay.position().is_playing) else { return };
-        let passed_ms = past.state.now_ms.saturating_sub(past.played_ms);
-        past.played_ms = past.state.now_ms;
+        let passed_ms = past.state.clock.now_ms().saturating_sub(past.played_ms);
+        past.played_ms = past.state.clock.now_ms();
         let goes_on = past.replay.play(passed_ms);
         past.replay.show(&mut past.state);
         if !goes_on && past.replay.position().is_live {
@@ -216,20 +211,20 @@ impl App {
     fn record(&mut self, event: &UiEvent) {
         let record = match event {
             UiEvent::View(view) if !changes::is_worth_recording(&self.state.view, view) => {
-                return self.recorder.record_idle(self.state.now_ms, view);
+                return self.recorder.record_idle(self.state.clock.now_ms(), view);
             }
             UiEvent::View(view) => Record::View(Box::new((**view).clone())),
             UiEvent::Observed(Observation::Event(event)) => Record::Event((**event).clone()),
             _ => return,
         };
-        self.recorder.record(self.state.now_ms, record);
+        self.recorder.record(self.state.clock.now_ms(), record);
     }
 
     /// Records the layout if it has changed.
     fn record_layout(&mut self) {
-        let layout = self.state.layout();
+        let layout = self.state.recorded_layout();
         if self.recorded_layout.replace(layout) != Some(layout) {
-            self.recorder.record(self.state.now_ms, Record::Layout(layout));
+            self.recorder.record(self.state.clock.now_ms(), Record::Layout(layout));
         }
     }
 
@@ -237,7 +232,7 @@ impl App {
     /// meanwhile.
     fn compare(&mut self, branch: String) {
         if let (Some(comparison), InputMode::Browse) = (self.branches.compare(branch, &self.state), &self.state.mode) {
-            self.state.comparison = comparison;
+            self.state.panels.comparison = comparison;
             self.state.mode = InputMode::Detail { of: Detail::Comparison, scroll: 0 };
         }
     }
@@ -301,7 +296,7 @@ impl App {
         let mut second = 0;
         loop {
             if let Some(groups) = &mut self.options.groups
-                && (self.state.groups.is_none() || groups.has_changed().unwrap_or(false))
+                && (self.state.connection.groups().is_none() || groups.has_changed().unwrap_or(false))
             {
                 groups::replace(&mut self.state, groups.borrow_and_update().clone());
             }
@@ -318,8 +313,8 @@ impl App {
                     Some(event) => vec![event],
                     None => return ExitReason::TerminalClosed,
                 },
-                seen = self.session.observations.recv(), if !self.state.gone => self.drain(seen),
-                changed = self.session.view.changed(), if !self.state.gone => vec![match changed {
+                seen = self.session.observations.recv(), if !self.state.connection.is_closed() => self.drain(seen),
+                changed = self.session.view.changed(), if !self.state.connection.is_closed() => vec![match changed {
                     Ok(()) => UiEvent::View(self.session.view.borrow_and_update().clone()),
                     Err(_) => UiEvent::ClusterGone,
                 }],
@@ -349,20 +344,20 @@ impl App {
                 if self.draw().is_err() {
                     return ExitReason::TerminalClosed;
                 }
-                frame_due = began + frame_interval(is_remote, self.shown().motion, began.elapsed());
+                frame_due = began + frame_interval(is_remote, self.shown().display.is_animated(), began.elapsed());
             }
         }
     }
 
     fn is_dirty(&self) -> bool {
-        self.shown().dirty || self.shown().header_dirty
+        self.shown().display.is_dirty() || self.shown().display.is_header_dirty()
     }
 
     /// Draws what has changed.
     fn draw(&mut self) -> io::Result<()> {
         self.record_layout();
-        let is_whole = std::mem::take(&mut self.shown_mut().dirty);
-        self.shown_mut().header_dirty = false;
+        let is_whole = self.shown().display.is_dirty();
+        self.shown_mut().display.mark_drawn();
         let Self { past, state, theme, screen, .. } = self;
         let state = past.as_ref().map_or(&*state, |past| &past.state);
         screen.draw(|last, buffer| match last {
@@ -420,21 +415,21 @@ impl App {
         match fact {
             TerminalReply::Background { .. } => {
                 if self.theme.suit(fact) {
-                    self.redraw_in(|state, theme| theme.clone_into(&mut state.theme));
+                    self.update_displays(DisplayState::invalidate);
                 }
             }
             TerminalReply::SynchronizedOutput => self.screen.synchronize(),
-            TerminalReply::WideSigns => self.redraw_in(|state, _| state.ascii = true),
+            TerminalReply::WideSigns => self.update_displays(|display| display.set_ascii(true)),
             TerminalReply::End => self.is_answered = true,
         }
     }
 
     /// Applies `change` to the live state and the replay's state, and schedules a redraw.
-    fn redraw_in(&mut self, change: impl Fn(&mut State, &str)) {
+    fn update_displays(&mut self, change: impl Fn(&mut DisplayState)) {
         let past = self.past.as_mut().map(|past| &mut past.state);
         for state in past.into_iter().chain([&mut self.state]) {
-            change(state, &self.theme.colours.name);
-            state.dirty = true;
+            change(&mut state.display);
+            state.display.invalidate();
         }
     }
 
@@ -443,7 +438,7 @@ impl App {
         match self.theme.read_again() {
             None => {}
             Some(Ok(())) => {
-                self.redraw_in(|state, theme| theme.clone_into(&mut state.theme));
+                self.update_displays(DisplayState::invalidate);
                 self.warn_of_theme();
             }
             Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.to_string())),
@@ -517,7 +512,7 @@ impl App {
                 self.return_to_now();
                 return Ok(drills::stop_all(&mut self.state));
             }
-            Effect::Record(record) => self.recorder.record(self.state.now_ms, record),
+            Effect::Record(record) => self.recorder.record(self.state.clock.now_ms(), record),
             Effect::SaveRecording => self.save_recording(),
             Effect::Copy(what) => self.copy(&what)?,
             Effect::SaveScreen => self.save_screen(),

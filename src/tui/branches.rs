@@ -44,16 +44,21 @@ impl Branches {
 
     /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
     pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
-        let told =
-            BranchHistory { events: state.events.clone(), entries: state.told.clone(), recorder: recorder.clone() };
+        let told = BranchHistory {
+            events: state.events.clone(),
+            entries: state.entry_history.clone(),
+            recorder: recorder.clone(),
+        };
         let new = self.left.remove(&branch).unwrap_or_else(|| told.clone().until(at_us));
         self.left.insert(std::mem::replace(&mut self.present, branch), told);
-        (state.events, state.told, *recorder) = (new.events, new.entries, new.recorder);
-        state.flights = Flights::default();
+        state.events = new.events;
+        state.entry_history = new.entries;
+        *recorder = new.recorder;
+        state.panels.diagram.set_flights(Flights::default());
         // Set the time now, because the reply to `rewind` needs a timestamp and can arrive before
         // the first view.
         std::sync::Arc::make_mut(&mut state.view).now_us = at_us;
-        state.dirty = true;
+        state.display.invalidate();
     }
 }
 

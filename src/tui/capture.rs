@@ -46,7 +46,8 @@ fn runs(buffer: &Buffer, row: u16) -> Vec<Run> {
         let cell = &buffer[(column, row)];
         // A wide character also covers the cells that follow it.
         let cells = u16::try_from(width(cell.symbol())).unwrap_or(1).max(1);
-        let (colors, modifier) = ((cell.fg, cell.bg), cell.modifier);
+        let colors = (cell.fg, cell.bg);
+        let modifier = cell.modifier;
         match runs.last_mut().filter(|run| run.colors == colors && run.modifier == modifier) {
             Some(run) => {
                 run.text.push_str(cell.symbol());
@@ -130,17 +131,21 @@ pub(super) fn svg_start(area: Rect) -> String {
 
 /// Returns the SVG elements of a screen: its backgrounds, and the texts that go over them.
 pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
-    let (mut backgrounds, mut texts) = (Vec::new(), Vec::new());
+    let mut backgrounds = Vec::new();
+    let mut texts = Vec::new();
     let colors = |run: &Run| {
-        let (ink, paper) = (hex(run.colors.0, DEFAULT_COLORS.0), hex(run.colors.1, DEFAULT_COLORS.1));
+        let ink = hex(run.colors.0, DEFAULT_COLORS.0);
+        let paper = hex(run.colors.1, DEFAULT_COLORS.1);
         if run.modifier.contains(Modifier::REVERSED) { (paper, ink) } else { (ink, paper) }
     };
     let size = |cells: u16| f64::from(cells) * CELL.0;
     for (row, runs) in rows(buffer).enumerate() {
         let y = row as f64 * CELL.1;
         for band in runs.chunk_by(|one, next| colors(one).1 == colors(next).1) {
-            let (x, width) = (size(band[0].column - buffer.area.x), size(band.iter().map(|run| run.cells).sum()));
-            let (paper, height) = (colors(&band[0]).1, CELL.1);
+            let x = size(band[0].column - buffer.area.x);
+            let width = size(band.iter().map(|run| run.cells).sum());
+            let paper = colors(&band[0]).1;
+            let height = CELL.1;
             if paper != hex(Color::Reset, DEFAULT_COLORS.1) {
                 backgrounds.push(format!(
                     "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height}\" fill=\"{paper}\" shape-rendering=\"crispEdges\"/>\n"
@@ -191,9 +196,8 @@ impl Canvas {
     pub fn new(options: &TuiOptions, (width, height): (u16, u16)) -> Result<Self, TuiError> {
         let theme = CurrentTheme::new(options)?.colours;
         let mut state = State::new(Arc::default(), replay::CAPABILITIES);
-        state.ascii = options.ascii || theme.ascii.unwrap_or(false);
-        state.motion = options.motion;
-        state.theme.clone_from(&theme.name);
+        state.display.set_ascii(options.ascii || theme.ascii.unwrap_or(false));
+        state.display.set_animated(options.motion);
         update(&mut state, UiEvent::Resize { width, height });
         Ok(Self { state, theme, area: Rect { x: 0, y: 0, width, height } })
     }
@@ -202,7 +206,9 @@ impl Canvas {
     pub fn draw(&mut self, replay: &Replay) -> Buffer {
         replay.show(&mut self.state);
         let recorded = replay.layout();
-        self.state.set_layout(recorded.unwrap_or_else(|| RecordedLayout { is_automatic: true, ..self.state.layout() }));
+        self.state.restore_layout(
+            recorded.unwrap_or_else(|| RecordedLayout { is_automatic: true, ..self.state.recorded_layout() }),
+        );
         // The export may be too small for a diagram that the user's terminal had room for.
         if recorded.is_none_or(|recorded| recorded.shows_picture) {
             layout::apply_automatic(&mut self.state);

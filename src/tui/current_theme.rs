@@ -31,7 +31,8 @@ impl CurrentTheme {
     pub fn new(options: &TuiOptions) -> Result<Self, ThemeError> {
         let look = |name: &str| std::env::var(name).ok();
         let depth = options.depth.unwrap_or_else(|| Depth::detect(look));
-        let (asked, folders) = (options.theme.clone(), options.theme_folders.clone());
+        let asked = options.theme.clone();
+        let folders = options.theme_folders.clone();
         let mut made = Self {
             colours: Theme::plain(),
             asked: asked.clone(),

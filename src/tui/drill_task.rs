@@ -50,7 +50,8 @@ impl DrillTask {
         let Some(mut drill) = drill.filter(|_| self.running.is_none()) else { return };
         drill.steps.iter_mut().for_each(|step| step.manual |= wish.pauses);
         let (told, progress) = watch::channel(DrillProgress::default());
-        let (abort, lines) = (Arc::new(Notify::new()), broadcast::Sender::new(4));
+        let abort = Arc::new(Notify::new());
+        let lines = broadcast::Sender::new(4);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let settings = DrillSettings {
             seed: now >> 20,
@@ -63,12 +64,15 @@ impl DrillTask {
             progress: Some(Arc::new(told)),
             ..DrillSettings::default()
         };
-        let (session, write, aborted) = (self.session.open(), self.write, Arc::clone(&abort));
+        let session = self.session.open();
+        let write = self.write;
+        let aborted = Arc::clone(&abort);
         let interrupt = Box::pin(async move { aborted.notified().await });
         let mut task = JoinSet::new();
         task.spawn(async move {
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
-            let (verdict, lines) = (report.verdict, text::brief(&report));
+            let verdict = report.verdict;
+            let lines = text::brief(&report);
             let suite = SuiteReport::new(wish.name.to_owned(), vec![report]);
             let folder =
                 write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));

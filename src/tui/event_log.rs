@@ -130,7 +130,8 @@ impl EventLog {
             let most = if routine.is_work() { 2 } else { MERGE_LOOKBACK };
             let recent = self.lines.iter_mut().rev().take_while(passes).take(most);
             if let Some(earlier) = recent.into_iter().find(joins) {
-                (earlier.times, earlier.last_us) = (earlier.times + 1, line.at_us);
+                earlier.times = earlier.times + 1;
+                earlier.last_us = line.at_us;
                 // Commits and applies show the latest event. Other lines keep their first text and
                 // time, which preserves their order.
                 if routine.is_work() {

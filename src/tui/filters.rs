@@ -1,8 +1,5 @@
 //! The column names of the node table, and the word matching that all filters use.
 
-use super::event_log::EventLine;
-use crate::raft::NodeId;
-
 /// The names of the columns that can be chosen for the table of nodes.
 pub const COLUMNS: [&str; 25] = [
     "term",
@@ -33,27 +30,20 @@ pub const COLUMNS: [&str; 25] = [
 ];
 
 /// The maximum number of pins per pane. A further pin replaces the oldest.
-pub(crate) const PINS_MAX: usize = 3;
-
-/// What is to be shown in the panes; empty: everything.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Filters {
-    /// For the table of nodes and the matrix of logs.
-    pub nodes: String,
-    pub events: String,
-}
-
-/// What stays at the top of its pane, whatever is filtered or scrolled.
-#[derive(Clone, Debug, Default)]
-pub struct Pins {
-    pub nodes: Vec<NodeId>,
-    /// Copies: the list forgets old events.
-    pub events: Vec<EventLine>,
-}
+const PINS_MAX: usize = 3;
 
 /// Returns whether `text` contains every word of `filter`, ignoring case.
 #[must_use]
 pub fn matches_filter(filter: &str, text: &str) -> bool {
     let text = text.to_lowercase();
     filter.split_whitespace().all(|word| text.contains(&word.to_lowercase()))
+}
+
+/// Adds `item` to a pane's pins, or removes it if it is already pinned.
+pub(super) fn toggle_pin<P>(pins: &mut Vec<P>, item: P, is_same: impl Fn(&P, &P) -> bool) {
+    match pins.iter().position(|pin| is_same(pin, &item)) {
+        Some(index) => drop(pins.remove(index)),
+        None => pins.push(item),
+    }
+    pins.drain(..pins.len().saturating_sub(PINS_MAX));
 }

@@ -130,7 +130,8 @@ impl InputParser {
     }
 
     fn begin(&mut self, within: ParseState, now_ms: u64) {
-        (self.within, self.begun_ms) = (within, now_ms);
+        self.within = within;
+        self.begun_ms = now_ms;
     }
 
     fn take(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
@@ -317,7 +318,8 @@ fn parse_csi_input(bytes: &[u8]) -> Option<UiEvent> {
     if number(1, 1) == 3 {
         return None;
     }
-    let (mut modifiers, first) = (number(1, 0), number(0, 0));
+    let mut modifiers = number(1, 0);
+    let first = number(0, 0);
     let code = match end {
         b'Z' => KeyCode::BackTab,
         b'P' | b'Q' | b'S' if first <= 1 => KeyCode::F(1 + end - b'P'),
@@ -351,7 +353,9 @@ fn parse_csi_input(bytes: &[u8]) -> Option<UiEvent> {
 /// Parses an SGR mouse report, which holds the button and a one-based cell position.
 fn parse_mouse(numbers: &[u8]) -> Option<UiEvent> {
     let mut numbers = str::from_utf8(numbers).ok()?.split(';').map(|number| number.parse::<u16>().ok());
-    let (button, column, row) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let button = numbers.next()??;
+    let column = numbers.next()??;
+    let row = numbers.next()??;
     let action = match button {
         0 => MouseAction::Click,
         2 => MouseAction::RightClick,

@@ -36,6 +36,59 @@ const ALL_NODES_UP_TO: u16 = 9;
 /// The minimum height of the events pane below a row of panels.
 const EVENTS_BELOW: u16 = 14;
 
+/// The user's arrangement of the main screen.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PaneLayout {
+    focus: Pane,
+    /// Whether the focused pane fills the screen.
+    is_zoomed: bool,
+    /// Whether the diagram is shown. It replaces the node table if both do not fit.
+    shows_diagram: bool,
+    /// Whether `shows_diagram` follows the terminal size, because the user has not chosen a layout.
+    is_automatic: bool,
+}
+
+impl PaneLayout {
+    pub const fn focus(&self) -> Pane {
+        self.focus
+    }
+
+    pub fn set_focus(&mut self, focus: Pane) {
+        self.focus = focus;
+    }
+
+    pub const fn is_zoomed(&self) -> bool {
+        self.is_zoomed
+    }
+
+    pub fn set_zoomed(&mut self, is_zoomed: bool) {
+        self.is_zoomed = is_zoomed;
+    }
+
+    pub const fn shows_diagram(&self) -> bool {
+        self.shows_diagram
+    }
+
+    pub fn show_diagram(&mut self, shows_diagram: bool) {
+        self.shows_diagram = shows_diagram;
+    }
+
+    pub const fn is_automatic(&self) -> bool {
+        self.is_automatic
+    }
+
+    pub fn set_automatic(&mut self, is_automatic: bool) {
+        self.is_automatic = is_automatic;
+    }
+
+    /// Shows or hides the diagram at the user's request, which ends the automatic layout.
+    pub fn toggle_diagram(&mut self) {
+        self.shows_diagram = !self.shows_diagram;
+        self.is_automatic = false;
+        self.focus = Pane::Nodes;
+    }
+}
+
 /// The size class of the terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SizeClass {
@@ -137,10 +190,11 @@ fn header_rows(state: &State) -> u16 {
 /// Unless the user has chosen a layout, shows the diagram if the clock is slow enough to watch
 /// messages and the table of nodes still fits.
 pub fn apply_automatic(state: &mut State) {
-    if state.is_layout_automatic {
+    if state.layout.is_automatic {
         let is_slowed = state.view.pace.is_slow();
         let is_small = state.view.nodes.len() <= usize::from(ALL_NODES_UP_TO);
-        state.picture = is_slowed && is_small && fits_diagram_and_table(state.width, state.height, state);
+        state.layout.shows_diagram =
+            is_slowed && is_small && fits_diagram_and_table(state.display.width(), state.display.height(), state);
     }
 }
 
@@ -158,7 +212,7 @@ fn fits_diagram_and_table(width: u16, height: u16, state: &State) -> bool {
 /// Returns the heights of the node table and the log pane, leaving enough rows for events.
 fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
     let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
-    let nodes_full = if state.picture { DIAGRAM_ROWS.0 } else { count.saturating_add(1 + frame) };
+    let nodes_full = if state.layout.shows_diagram { DIAGRAM_ROWS.0 } else { count.saturating_add(1 + frame) };
     let log_full = count.saturating_add(1 + frame);
     let events_least = match body {
         _ if state.tour.is_some() => 0,
@@ -168,15 +222,15 @@ fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
     };
     let spare = body.saturating_sub(events_least);
     if nodes_full.saturating_add(log_full) <= spare {
-        let nodes = if state.picture { (spare - log_full).min(DIAGRAM_ROWS.1) } else { nodes_full };
+        let nodes = if state.layout.shows_diagram { (spare - log_full).min(DIAGRAM_ROWS.1) } else { nodes_full };
         (nodes, log_full)
-    } else if state.picture && state.focus != Pane::Log {
+    } else if state.layout.shows_diagram && state.layout.focus != Pane::Log {
         (spare, 0)
     } else if spare >= 2 * (3 + frame) {
         let nodes = nodes_full.min((spare - spare / 2).max(ALL_NODES_UP_TO + 1 + frame));
         let log = log_full.min(spare.saturating_sub(nodes).max(3 + frame));
         (nodes_full.min(spare - log), log)
-    } else if state.focus == Pane::Log {
+    } else if state.layout.focus == Pane::Log {
         (0, log_full.min(spare))
     } else {
         (nodes_full.min(spare), 0)
@@ -186,23 +240,25 @@ fn upper_rows(state: &State, body: u16, frame: u16) -> (u16, u16) {
 impl Areas {
     /// Divides the body among the panes.
     fn place_panes(&mut self, state: &State, height: u16) {
-        let (body, width) = (self.body, self.body.width);
-        if self.class == SizeClass::Single || state.zoomed {
-            let shows_picture = state.picture && state.focus == Pane::Nodes;
-            *if shows_picture { &mut self.picture } else { self.pane_mut(state.focus) } = body;
+        let body = self.body;
+        let width = self.body.width;
+        if self.class == SizeClass::Single || state.layout.is_zoomed {
+            let shows_picture = state.layout.shows_diagram && state.layout.focus == Pane::Nodes;
+            *if shows_picture { &mut self.picture } else { self.pane_mut(state.layout.focus) } = body;
             if self.class == SizeClass::Full && !shows_picture {
                 self.enlarge(state);
             }
             return;
         }
-        if state.picture && fits_diagram_and_table(width, height, state) {
+        if state.layout.shows_diagram && fits_diagram_and_table(width, height, state) {
             return self.below_picture(state);
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 });
         [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
         let bottom = self.events;
-        if state.picture {
-            (self.picture, self.nodes) = (self.nodes, Rect::ZERO);
+        if state.layout.shows_diagram {
+            self.picture = self.nodes;
+            self.nodes = Rect::ZERO;
         } else if width >= DETAIL.0 && height >= DETAIL.1 && bottom.height >= DETAIL_ROWS {
             let wide = width >= SIDE.0 && height >= SIDE.1;
             let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
@@ -228,15 +284,16 @@ impl Areas {
 
     /// Fills the spare rows below a zoomed pane with the entry list or the node details.
     fn enlarge(&mut self, state: &State) {
-        let (body, frame) = (self.body, if self.boxed { 2 } else { 1 });
+        let body = self.body;
+        let frame = if self.boxed { 2 } else { 1 };
         let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
-        let rows = count.saturating_add(1 + frame + u16::from(state.focus == Pane::Log)).min(body.height);
+        let rows = count.saturating_add(1 + frame + u16::from(state.layout.focus == Pane::Log)).min(body.height);
         let [_, rest] = split_rows(body, [Length(rows), Fill(1)]);
-        if state.focus == Pane::Events || rest.height < DETAIL_ROWS {
+        if state.layout.focus == Pane::Events || rest.height < DETAIL_ROWS {
             return;
         }
-        self.pane_mut(state.focus).height = rows;
-        if state.focus == Pane::Log {
+        self.pane_mut(state.layout.focus).height = rows;
+        if state.layout.focus == Pane::Log {
             self.contents = rest;
             return;
         }
@@ -252,12 +309,13 @@ impl Areas {
 
     /// Stacks the diagram, the node table with the log beside it, and the events.
     fn below_picture(&mut self, state: &State) {
-        let (body, table) = (self.body, table_rows(state));
+        let body = self.body;
+        let table = table_rows(state);
         let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
-        let is_normal = state.columns.is_empty() && !state.view.is_polled();
+        let is_normal = state.panels.nodes.columns().is_empty() && !state.view.is_polled();
         let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
         self.is_joined = !state.view.is_polled();
         [self.picture, self.nodes, self.events] = split_rows(body, [Length(picture), Length(table), Fill(1)]);
@@ -345,7 +403,7 @@ pub const fn inner(pane: Rect, boxed: bool) -> Rect {
 #[must_use]
 pub fn name_width(state: &State) -> u16 {
     let width = |node: &NodeView| match &node.label {
-        Some(label) => (crate::util::text::width(&label.name) as u16).min(state.width / 4),
+        Some(label) => (crate::util::text::width(&label.name) as u16).min(state.display.width() / 4),
         None => digits(node.id.0) + 1,
     };
     state.view.nodes.iter().map(width).max().unwrap_or(2)

@@ -69,7 +69,8 @@ impl Replay {
     /// Creates a replay of the live session, positioned at its end.
     #[must_use]
     pub fn of_session(state: &State, recording: Recording) -> Self {
-        let (events, told) = (state.events.clone(), state.told.clone());
+        let events = state.events.clone();
+        let told = state.entry_history.clone();
         Self::new(recording, events, told, Arc::clone(&state.view.past), true)
     }
 
@@ -77,9 +78,11 @@ impl Replay {
     #[must_use]
     pub fn of_file(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
-        state.grammar = grammar;
+        state.connection.set_grammar(grammar);
         state.events.keeps_all = true;
-        let (mut history, mut layouts, mut changes_ms) = (History::default(), Vec::new(), Vec::new());
+        let mut history = History::default();
+        let mut layouts = Vec::new();
+        let mut changes_ms = Vec::new();
         for recorded in recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default()) {
             if let Record::Layout(layout) = recorded.record {
                 layouts.push((recorded.at_ms, layout));
@@ -89,9 +92,10 @@ impl Replay {
             }
             apply_record(&mut state, &mut history, recorded.record);
         }
-        let State { events, told, view, .. } = state;
+        let State { events, entry_history: told, view, .. } = state;
         let mut replay = Self::new(recording, events, told, Arc::clone(&view.past), false);
-        (replay.layouts, replay.changes_ms) = (layouts, changes_ms);
+        replay.layouts = layouts;
+        replay.changes_ms = changes_ms;
         replay.seek(Seek::First);
         replay
     }
@@ -317,17 +321,17 @@ impl Replay {
         let at = state.events.at.filter(|at| at.selected <= newest && at.top <= newest);
         state.events =
             EventLog { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
-        state.told = self.told.until(view.now_us);
-        state.flights = Flights::at(&view);
-        state.view_at_ms = state.now_ms;
-        if view.node(state.selected).is_none()
+        state.entry_history = self.told.until(view.now_us);
+        state.panels.diagram.set_flights(Flights::at(&view));
+        state.clock.record_view();
+        if view.node(state.panels.nodes.selected()).is_none()
             && let Some(first) = view.nodes.first()
         {
-            state.selected = first.id;
+            state.panels.nodes.select(first.id);
         }
         state.view = view;
         state.replay = Some(self.position.clone());
-        state.dirty = true;
+        state.display.invalidate();
     }
 }
 

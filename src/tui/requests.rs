@@ -1,9 +1,94 @@
 //! Tracks the operations that this console has sent, and how to undo its faults.
 
-use crate::model::{ClusterView, Operation, OperationId, RunState, Target};
+use super::panels::clients::ClientCalls;
+use crate::model::{Answer, ClusterView, Operation, OperationId, Request, RunState, Target, impact};
 
 /// The maximum depth of the undo stack.
 const MAX_UNDO_STEPS: usize = 50;
+
+/// The operations that this console has sent.
+#[derive(Clone, Debug, Default)]
+pub struct Requests {
+    /// The unanswered operations, oldest first.
+    pending: Vec<PendingOperation>,
+    calls: ClientCalls,
+    undo: UndoStack,
+    /// The id of the most recent operation, or 0 before the first.
+    last_id: OperationId,
+    /// The most recent operation as a command line.
+    last_line: Option<String>,
+    /// The operation whose success ends the dashboard.
+    quit_after: Option<OperationId>,
+}
+
+impl Requests {
+    pub fn pending(&self) -> &[PendingOperation] {
+        &self.pending
+    }
+
+    pub fn calls(&self) -> &ClientCalls {
+        &self.calls
+    }
+
+    /// Returns the id that the next operation will get.
+    pub const fn next_id(&self) -> OperationId {
+        self.last_id + 1
+    }
+
+    pub fn last_line(&self) -> Option<&str> {
+        self.last_line.as_deref()
+    }
+
+    #[cfg(test)]
+    pub fn set_last_line(&mut self, line: Option<String>) {
+        self.last_line = line;
+    }
+
+    /// Records `operation` as pending, and returns the request to send. `line` is its command line.
+    pub fn begin(&mut self, operation: Operation, line: String, view: &ClusterView) -> Request {
+        let id = self.next_id();
+        self.last_id = id;
+        self.calls.begin(id, &operation, &line, view.now_us);
+        self.last_line = Some(line.clone());
+        let undo = if impact::is_fault(&operation) {
+            impact::undo_alone(&impact::resolve(view, operation.clone()))
+        } else {
+            Vec::new()
+        };
+        self.pending.push(PendingOperation { id, line, operation: operation.clone(), undo });
+        Request::new(id, operation)
+    }
+
+    /// Records an answer, and returns the operation that was waiting for it.
+    pub fn finish(&mut self, id: OperationId, answer: &Answer, now_us: u64) -> Option<PendingOperation> {
+        let index = self.pending.iter().position(|pending| pending.id == id)?;
+        let mut finished = self.pending.remove(index);
+        self.calls.end(id, answer, now_us);
+        if answer.is_good() && !finished.undo.is_empty() {
+            self.undo.push(UndoStep { line: finished.line.clone(), operations: std::mem::take(&mut finished.undo) });
+        }
+        Some(finished)
+    }
+
+    pub fn clear_pending(&mut self) {
+        self.pending.clear();
+    }
+
+    /// Removes and returns the undo step of the newest active fault.
+    pub fn pop_undo(&mut self, view: &ClusterView) -> Option<UndoStep> {
+        self.undo.pop(view)
+    }
+
+    /// Makes the dashboard quit once the next operation has succeeded.
+    pub fn quit_after_next(&mut self) {
+        self.quit_after = Some(self.next_id());
+    }
+
+    /// Returns whether the dashboard should quit if the operation `id` succeeds.
+    pub fn quits_after(&self, id: OperationId) -> bool {
+        self.quit_after == Some(id)
+    }
+}
 
 /// A fault and the operations that undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]

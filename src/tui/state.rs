@@ -10,30 +10,27 @@ use super::attachment::Attachment;
 use super::elements::{Detail, Pane, Toast};
 use super::entry_history::EntryHistory;
 use super::event_log::EventLog;
-use super::filters::{Filters, Pins};
-use super::flights::Flights;
+use super::glyphs::Glyphs;
 use super::keymap::Keymap;
-use super::panels::clients::ClientCalls;
-use super::panels::comparison::BranchComparison;
-use super::panels::diagram::placement::RingOrder;
+use super::layout::{self, Areas, PaneLayout};
+use super::panels::Panels;
 use super::panels::dialog::Dialog;
 use super::panels::drills::{DrillRun, DrillsPanel};
-use super::panels::log::LogScroll;
 use super::panels::members::MembersDraft;
 use super::panels::menu::Menu;
-use super::panels::nodes::NodeOrder;
 use super::panels::partition::PartitionDraft;
 use super::panels::presentation::Presentation;
 use super::panels::prompt::Prompt;
 use super::panels::search::{FilteredList, Search};
 use super::panels::timeline::Timeline;
 use super::panels::tour::Tour;
-use super::requests::{PendingOperation, UndoStack};
+use super::requests::Requests;
 use super::seek;
 use crate::model::grammar::Grammar;
-use crate::model::{Capabilities, ClusterView, NodeView, OperationId, RunState, STALE_US, Topic};
-use crate::raft::{Index, NodeId};
+use crate::model::{Capabilities, ClusterView, NodeView, RunState, STALE_US};
+use crate::raft::NodeId;
 use crate::recording::RecordedLayout;
+use crate::session::groups::SurveyResult;
 
 /// The panel that receives keyboard input.
 #[derive(Clone, Debug)]
@@ -64,164 +61,78 @@ pub enum InputMode {
 /// Everything that the screen depends on.
 #[derive(Clone, Debug)]
 pub struct State {
-    pub width: u16,
-    pub height: u16,
-    /// Real time since the console started, in milliseconds.
-    pub now_ms: u64,
-    /// What the cluster reported last.
+    /// The cluster's latest reported state.
     pub view: Arc<ClusterView>,
-    /// When that view arrived, in milliseconds since the console started.
-    pub view_at_ms: u64,
-    /// What can be asked.
-    pub capabilities: Capabilities,
-    /// How operations are written: the commands are those of the cluster's machine.
-    pub grammar: Grammar,
-    /// What was looked at when somebody asked why.
-    pub why_about: Option<Topic>,
+    pub events: EventLog,
+    pub entry_history: EntryHistory,
+    pub connection: Connection,
+    pub requests: Requests,
+    pub clock: UiClock,
+    pub display: DisplayState,
+    pub layout: PaneLayout,
+    pub panels: Panels,
     pub keymap: Keymap,
     pub mode: InputMode,
-    pub focus: Pane,
-    /// Whether it is alone on the screen.
-    pub zoomed: bool,
-    /// The diagram of the cluster is shown: above the table of nodes, or in its place if both do
-    /// not fit.
-    pub picture: bool,
-    /// The user has not chosen a layout, so `diagram` follows the size of the terminal.
-    pub is_layout_automatic: bool,
-    /// Messages on their way in it.
-    pub flights: Flights,
-    pub seats: RingOrder,
-    /// Whether messages move.
-    pub motion: bool,
-    /// The tour for newcomers, while it is on.
-    pub tour: Option<Tour>,
-    /// Where in the past this is; `None`: it is the present.
-    pub replay: Option<seek::Position>,
-    /// Scenes for an audience, where the console was started to show them.
-    pub stage: Option<Presentation>,
-    pub selected: NodeId,
-    /// The first leader becomes the selected node, unless the user selects one before that.
-    pub selects_leader: bool,
-    /// The events include every step of the protocol, not only milestones.
-    pub shows_all_events: bool,
-    /// The result of the last `compare`.
-    pub comparison: BranchComparison,
-    /// What the panes show of nodes and events.
-    pub filters: Filters,
-    pub order: NodeOrder,
-    /// The columns of their table, of [`super::filters::COLUMNS`]; empty: as many as fit.
-    pub columns: Vec<String>,
-    pub log: LogScroll,
-    /// The entry that was moved to.
-    pub entry: Option<Index>,
-    pub told: EntryHistory,
-    pub events: EventLog,
-    /// Numbers and moments that were marked in the timeline.
-    pub marks: Vec<(u64, i64)>,
-    pub calls: ClientCalls,
-    /// The drill that was started here, until its report was seen.
-    pub drill: Option<DrillRun>,
-    /// What was asked and is not answered.
-    pub asked: Vec<PendingOperation>,
-    /// The faults of this console.
-    pub undo: UndoStack,
-    /// The mouse is the console's.
-    pub mouse: bool,
-    /// The number of the next operation.
-    pub next_id: OperationId,
-    /// What was asked last, as it is written.
-    pub last_line: Option<String>,
-    /// A short message at the bottom, for a few seconds.
-    pub toast: Option<Toast>,
-    /// Lines typed, newest last, for each [`PromptKind`].
-    pub history: [Vec<String>; 5],
-    /// The menu that lies over everything else.
+    /// The open menu, which receives keys before `mode` does.
     pub menu: Option<Menu>,
     pub search: Option<Search>,
-    /// When text was pasted last.
-    pub pasted_at_ms: Option<u64>,
-    /// Draw with ASCII glyphs only.
-    pub ascii: bool,
-    /// Name of the theme in use.
-    pub theme: String,
-    /// With the answer to this operation the console ends.
-    pub leaving: Option<OperationId>,
-    /// What was told last of each node's incarnation.
-    pub run_states: BTreeMap<NodeId, RunState>,
-    /// The cluster is gone.
-    pub gone: bool,
-    pub pins: Pins,
-    /// How the cluster was reached, if it runs elsewhere.
-    pub attachment: Attachment,
-    /// All Raft groups, if the cluster has many.
-    pub groups: Option<crate::session::groups::SurveyResult>,
-    /// Something that a view shows has changed.
-    pub dirty: bool,
-    /// At least the header has to be drawn again.
-    pub header_dirty: bool,
+    pub toast: Option<Toast>,
+    /// The guided tour, while it is running.
+    pub tour: Option<Tour>,
+    /// The presentation, if the console was started with scenes.
+    pub presentation: Option<Presentation>,
+    /// The drill started from the dashboard, kept until the user closes its report.
+    pub drill: Option<DrillRun>,
+    /// The playback position, or `None` in the live view.
+    pub replay: Option<seek::Position>,
 }
 
 impl State {
-    /// Returns a console over a cluster, before any key.
+    /// Creates the initial state for a cluster.
     #[must_use]
     pub fn new(view: Arc<ClusterView>, capabilities: Capabilities) -> Self {
         let selected = view.nodes.first().map_or(NodeId(1), |node| node.id);
         Self {
-            width: 80,
-            height: 24,
-            now_ms: 0,
             view,
-            view_at_ms: 0,
-            capabilities,
-            grammar: Grammar::default(),
-            why_about: None,
+            events: EventLog::default(),
+            entry_history: EntryHistory::default(),
+            connection: Connection::new(capabilities),
+            requests: Requests::default(),
+            clock: UiClock::default(),
+            display: DisplayState::default(),
+            layout: PaneLayout::default(),
+            panels: Panels::new(selected),
             keymap: Keymap::default(),
             mode: InputMode::Browse,
-            focus: Pane::Nodes,
-            zoomed: false,
-            picture: false,
-            is_layout_automatic: false,
-            flights: Flights::default(),
-            motion: true,
-            seats: RingOrder::default(),
-            selects_leader: false,
-            shows_all_events: false,
-            comparison: BranchComparison::default(),
-            tour: None,
-            replay: None,
-            stage: None,
-            selected,
-            filters: Filters::default(),
-            order: NodeOrder::Id,
-            columns: Vec::new(),
-            log: LogScroll::Follow,
-            entry: None,
-            told: EntryHistory::default(),
-            events: EventLog::default(),
-            marks: Vec::new(),
-            calls: ClientCalls::default(),
-            drill: None,
-            asked: Vec::new(),
-            undo: UndoStack::default(),
-            mouse: false,
-            next_id: 1,
-            last_line: None,
-            toast: None,
-            history: Default::default(),
             menu: None,
             search: None,
-            pasted_at_ms: None,
-            ascii: false,
-            theme: String::from("default"),
-            leaving: None,
-            run_states: BTreeMap::new(),
-            gone: false,
-            attachment: Attachment::default(),
-            groups: None,
-            pins: Pins::default(),
-            dirty: true,
-            header_dirty: false,
+            toast: None,
+            tour: None,
+            presentation: None,
+            drill: None,
+            replay: None,
         }
+    }
+
+    /// Computes the panel areas for the current terminal size.
+    pub fn areas(&self) -> Areas {
+        layout::areas(self.display.width, self.display.height, self)
+    }
+
+    /// Returns the active symbol set.
+    pub const fn glyphs(&self) -> &'static Glyphs {
+        Glyphs::of(self.display.is_ascii)
+    }
+
+    /// Copies the user's layout, filters and selection from `other`, such as at the end of a
+    /// replay.
+    pub fn copy_preferences(&mut self, other: &Self) {
+        self.layout = other.layout;
+        self.display.is_ascii = other.display.is_ascii;
+        self.display.is_animated = other.display.is_animated;
+        self.display.has_mouse = other.display.has_mouse;
+        self.panels.nodes.copy_preferences(&other.panels.nodes, &self.view);
+        self.panels.events.copy_preferences(&other.panels.events);
     }
 
     /// Returns the session's real time in microseconds, extrapolated from the last view.
@@ -236,7 +147,7 @@ impl State {
         if self.replay.is_some() {
             return 0;
         }
-        self.now_ms.saturating_sub(self.view_at_ms) * 1000
+        self.clock.now_ms().saturating_sub(self.clock.view_at_ms()) * 1000
     }
 
     /// Returns what remains of a countdown that stood at `left_us` in the last view.
@@ -269,17 +180,17 @@ impl State {
     /// Returns whether the diagram shows messages in flight.
     #[must_use]
     pub fn shows_flights(&self) -> bool {
-        self.picture && !self.view.stopped && !self.flights.is_empty()
+        self.layout.shows_diagram() && !self.view.stopped && !self.panels.diagram.flights().is_empty()
     }
 
     /// Returns whether an animation needs further frames.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         // Heartbeats move only when a view arrives, so that a quiet cluster needs few frames.
-        self.motion
+        self.display.is_animated()
             && self.shows_flights()
             && self.replay.is_none()
-            && self.flights.iter().any(|flight| !flight.is_quiet)
+            && self.panels.diagram.flights().iter().any(|flight| !flight.is_quiet)
     }
 
     /// Returns the search text of the open page, which is empty if there is no search.
@@ -294,7 +205,7 @@ impl State {
     pub fn keys_for(&self, node: NodeId, action: BrowseAction) -> String {
         let key = self.keymap.key_of(action);
         match node.0 {
-            _ if self.selected == node => key.to_owned(),
+            _ if self.panels.nodes.selected() == node => key.to_owned(),
             1..=10 => format!("{} then {key}", node.0 % 10),
             _ => format!("{key} on {node}"),
         }
@@ -302,27 +213,237 @@ impl State {
 
     /// Returns the current layout in the form that recordings store.
     #[must_use]
-    pub fn layout(&self) -> RecordedLayout {
+    pub fn recorded_layout(&self) -> RecordedLayout {
         RecordedLayout {
-            shows_picture: self.picture,
-            is_automatic: self.is_layout_automatic,
-            focus: self.focus as usize,
-            is_zoomed: self.zoomed,
-            selected: self.selected,
-            shows_all_events: self.shows_all_events,
+            shows_picture: self.layout.shows_diagram(),
+            is_automatic: self.layout.is_automatic(),
+            focus: self.layout.focus() as usize,
+            is_zoomed: self.layout.is_zoomed(),
+            selected: self.panels.nodes.selected(),
+            shows_all_events: self.panels.events.shows_all(),
         }
     }
 
     /// Restores the layout of a recording.
-    pub fn set_layout(&mut self, layout: RecordedLayout) {
-        (self.picture, self.is_layout_automatic) = (layout.shows_picture, layout.is_automatic);
-        (self.focus, self.zoomed) = (Pane::ALL.get(layout.focus).copied().unwrap_or_default(), layout.is_zoomed);
-        (self.selected, self.shows_all_events) = (layout.selected, layout.shows_all_events);
+    pub fn restore_layout(&mut self, layout: RecordedLayout) {
+        self.layout.show_diagram(layout.shows_picture);
+        self.layout.set_automatic(layout.is_automatic);
+        self.layout.set_focus(Pane::ALL.get(layout.focus).copied().unwrap_or_default());
+        self.layout.set_zoomed(layout.is_zoomed);
+        self.panels.nodes.select(layout.selected);
+        self.panels.events.show_all(layout.shows_all_events);
     }
 
     /// Returns the selected node, if it is still a member.
     #[must_use]
     pub fn selected_node(&self) -> Option<&NodeView> {
-        self.view.node(self.selected)
+        self.view.node(self.panels.nodes.selected())
+    }
+}
+
+/// The terminal's size, the display preferences, and whether a redraw is due.
+#[derive(Clone, Debug)]
+pub struct DisplayState {
+    width: u16,
+    height: u16,
+    /// Whether only ASCII symbols are drawn.
+    is_ascii: bool,
+    /// Whether messages move in the diagram.
+    is_animated: bool,
+    /// Whether the dashboard captures the mouse.
+    has_mouse: bool,
+    /// Whether the whole screen needs a redraw.
+    is_dirty: bool,
+    /// Whether at least the header needs a redraw.
+    is_header_dirty: bool,
+}
+
+impl DisplayState {
+    pub const fn width(&self) -> u16 {
+        self.width
+    }
+
+    pub const fn height(&self) -> u16 {
+        self.height
+    }
+
+    pub const fn is_ascii(&self) -> bool {
+        self.is_ascii
+    }
+
+    pub fn set_ascii(&mut self, is_ascii: bool) {
+        self.is_ascii = is_ascii;
+    }
+
+    pub const fn is_animated(&self) -> bool {
+        self.is_animated
+    }
+
+    pub fn set_animated(&mut self, is_animated: bool) {
+        self.is_animated = is_animated;
+    }
+
+    pub const fn has_mouse(&self) -> bool {
+        self.has_mouse
+    }
+
+    pub fn set_mouse(&mut self, has_mouse: bool) {
+        self.has_mouse = has_mouse;
+    }
+
+    pub const fn is_dirty(&self) -> bool {
+        self.is_dirty
+    }
+
+    pub const fn is_header_dirty(&self) -> bool {
+        self.is_header_dirty
+    }
+
+    pub fn resize(&mut self, width: u16, height: u16) {
+        self.width = width;
+        self.height = height;
+        self.invalidate();
+    }
+
+    /// Schedules a redraw of the whole screen.
+    pub fn invalidate(&mut self) {
+        self.is_dirty = true;
+    }
+
+    pub fn invalidate_if(&mut self, has_changed: bool) {
+        self.is_dirty |= has_changed;
+    }
+
+    pub fn invalidate_header(&mut self) {
+        self.is_header_dirty = true;
+    }
+
+    /// Records that the screen is up to date.
+    pub fn mark_drawn(&mut self) {
+        self.is_dirty = false;
+        self.is_header_dirty = false;
+    }
+}
+
+impl Default for DisplayState {
+    fn default() -> Self {
+        Self {
+            width: 80,
+            height: 24,
+            is_ascii: false,
+            is_animated: true,
+            has_mouse: false,
+            is_dirty: true,
+            is_header_dirty: false,
+        }
+    }
+}
+
+/// Real time in milliseconds since the console started, as delivered by tick events.
+#[derive(Clone, Debug, Default)]
+pub struct UiClock {
+    now_ms: u64,
+    /// When the latest cluster view arrived.
+    view_at_ms: u64,
+    /// When text was last pasted.
+    pasted_at_ms: Option<u64>,
+}
+
+impl UiClock {
+    pub const fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    pub fn advance_to(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
+    }
+
+    pub const fn view_at_ms(&self) -> u64 {
+        self.view_at_ms
+    }
+
+    pub const fn pasted_at_ms(&self) -> Option<u64> {
+        self.pasted_at_ms
+    }
+
+    pub fn record_view(&mut self) {
+        self.view_at_ms = self.now_ms;
+    }
+
+    pub fn record_paste(&mut self) {
+        self.pasted_at_ms = Some(self.now_ms);
+    }
+}
+
+/// The properties of the session that the cluster view does not include.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    capabilities: Capabilities,
+    /// The command syntax, including the commands of the cluster's state machine.
+    grammar: Grammar,
+    attachment: Attachment,
+    /// All Raft groups, if the cluster has several.
+    groups: Option<SurveyResult>,
+    /// The run state that an event last reported for each node.
+    run_states: BTreeMap<NodeId, RunState>,
+    /// Whether the session has ended.
+    is_closed: bool,
+}
+
+impl Connection {
+    fn new(capabilities: Capabilities) -> Self {
+        Self {
+            capabilities,
+            grammar: Grammar::default(),
+            attachment: Attachment::default(),
+            groups: None,
+            run_states: BTreeMap::new(),
+            is_closed: false,
+        }
+    }
+
+    pub const fn capabilities(&self) -> Capabilities {
+        self.capabilities
+    }
+
+    pub fn set_capabilities(&mut self, capabilities: Capabilities) {
+        self.capabilities = capabilities;
+    }
+
+    pub const fn grammar(&self) -> Grammar {
+        self.grammar
+    }
+
+    pub fn set_grammar(&mut self, grammar: Grammar) {
+        self.grammar = grammar;
+    }
+
+    pub fn attachment(&self) -> &Attachment {
+        &self.attachment
+    }
+
+    pub const fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    pub fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    pub fn attachment_mut(&mut self) -> &mut Attachment {
+        &mut self.attachment
+    }
+
+    pub fn groups(&self) -> Option<&SurveyResult> {
+        self.groups.as_ref()
+    }
+
+    pub fn set_groups(&mut self, groups: SurveyResult) {
+        self.groups = Some(groups);
+    }
+
+    /// Records a node's run state, and returns the previous one.
+    pub fn replace_run_state(&mut self, node: NodeId, run_state: RunState) -> Option<RunState> {
+        self.run_states.insert(node, run_state)
     }
 }

@@ -230,7 +230,8 @@ fn read_keys(
     stopped: &PipeReader,
     tell: &UnboundedSender<UiEvent>,
 ) -> io::Result<()> {
-    let (opened, mut bytes) = (Instant::now(), [0; 4096]);
+    let opened = Instant::now();
+    let mut bytes = [0; 4096];
     let now_ms = || u64::try_from(opened.elapsed().as_millis()).unwrap_or(u64::MAX);
     loop {
         let left_ms = input.due_ms().map(|due_ms| due_ms.saturating_sub(now_ms()));

@@ -55,7 +55,7 @@ pub fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 /// cannot be reused.
 pub fn draw_header(state: &State, theme: &Theme, last: &Buffer, buf: &mut Buffer) {
     let areas = layout::areas(buf.area.width, buf.area.height, state);
-    if last.area != buf.area || areas.class == SizeClass::Line || state.stage.is_some() {
+    if last.area != buf.area || areas.class == SizeClass::Line || state.presentation.is_some() {
         return draw(state, theme, buf.area, buf);
     }
     let top = Rect { height: areas.header.bottom().max(areas.verdict.bottom()), ..buf.area };

@@ -125,12 +125,13 @@ fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
 }
 
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
-    let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
-    let glyphs = Glyphs::of(state.ascii);
+    let muted = theme.style(Slot::Muted);
+    let text = theme.style(Slot::Text);
+    let glyphs = state.glyphs();
     let mut lines = vec![verdict(state, theme)];
     lines.extend(side::client_lines(state, theme));
     lines.push(Vec::new());
-    let scaled: Vec<&ClientCall> = state.calls.newest().take(SCALED_CALLS).collect();
+    let scaled: Vec<&ClientCall> = state.requests.calls().newest().take(SCALED_CALLS).collect();
     let Some(from_us) = scaled.iter().map(|call| call.from_us).min() else {
         lines.push(vec![span("no writes or reads yet: s submits, R reads", muted)]);
         return lines;
@@ -138,7 +139,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let ends = scaled.iter().map(|call| end_us(call).unwrap_or(state.view.now_us));
     let to_us = ends.max().unwrap_or(from_us).max(from_us + 1);
     let room = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
-    for call in state.calls.newest() {
+    for call in state.requests.calls().newest() {
         let (said, slot) = outcome(call);
         let drawn = if call.from_us >= from_us { bar(call, (from_us, to_us), room, glyphs) } else { String::new() };
         lines.push(vec![

@@ -9,17 +9,30 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, sanitize};
 
+/// The state of the Why page.
+#[derive(Clone, Debug, Default)]
+pub struct DiagnosisPanel {
+    /// The subject of the page from which the user opened the Why page.
+    topic: Option<Topic>,
+}
+
+impl DiagnosisPanel {
+    pub fn set_topic(&mut self, topic: Option<Topic>) {
+        self.topic = topic;
+    }
+}
+
 pub(crate) fn open(state: &mut State) {
-    state.why_about = None;
+    state.panels.diagnosis.set_topic(None);
     state.mode = InputMode::Detail { of: Detail::Why, scroll: 0 };
 }
 
 /// Returns the topics of the Why page: writes, and the node, entry or page that the user was
 /// viewing.
 pub fn topics(state: &State) -> [Topic; 2] {
-    let node = Topic::Node(Target::Node(state.selected));
-    let entry = log::marked_entry(state).filter(|_| state.focus == Pane::Log).map(Topic::Entry);
-    [Topic::Writes, state.why_about.or(entry).unwrap_or(node)]
+    let node = Topic::Node(Target::Node(state.panels.nodes.selected()));
+    let entry = log::marked_entry(state).filter(|_| state.layout.focus() == Pane::Log).map(Topic::Entry);
+    [Topic::Writes, state.panels.diagnosis.topic.or(entry).unwrap_or(node)]
 }
 
 /// Returns the first suggested fix that the session may run, preferring the fix for writes.
@@ -53,7 +66,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     if node != writes && !why.contains(&subject_text) {
         let about = match topics[1] {
             Topic::Entry(_) => "entry".to_owned(),
-            Topic::Node(_) => state.selected.to_string(),
+            Topic::Node(_) => state.panels.nodes.selected().to_string(),
             topic => topic.to_string(),
         };
         lines.extend(labeled(&about, &sanitize(&subject_text), slot(&node), theme, columns));

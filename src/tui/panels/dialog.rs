@@ -195,7 +195,7 @@ pub(crate) fn open_arm(state: &mut State) {
 }
 
 fn open_choice(state: &mut State, question: Question) {
-    state.mode = InputMode::Dialog(Dialog::Pick(ChoiceDialog { question, chosen: 0, opened_ms: state.now_ms }));
+    state.mode = InputMode::Dialog(Dialog::Pick(ChoiceDialog { question, chosen: 0, opened_ms: state.clock.now_ms() }));
     state.toast = None;
 }
 
@@ -214,7 +214,7 @@ pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
     let operation = impact::resolve(&state.view, operation.clone());
     let Some(impact) = impact::of(&state.view, &operation).filter(Impact::is_mild) else { return false };
     let expected = sanitize(&insight::expected(&state.view, &operation));
-    let preview = Preview { operation, impact, expected, opened_ms: state.now_ms };
+    let preview = Preview { operation, impact, expected, opened_ms: state.clock.now_ms() };
     state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
     state.toast = None;
     true
@@ -229,7 +229,7 @@ pub(crate) fn refresh_forecast(state: &mut State) {
         Dialog::Arm(_) | Dialog::Pick(_) => return,
     };
     let now = sanitize(&insight::expected(&state.view, operation));
-    state.dirty |= now != *expected;
+    state.display.invalidate_if(now != *expected);
     *expected = now;
 }
 
@@ -247,7 +247,10 @@ pub(crate) fn confirm(state: &mut State, operation: &Operation) -> bool {
 
 /// Opens the dialog in which the user types `impact.wants`.
 pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impact) {
-    let (typed, drill, error, opened_ms) = (Input::default(), None, None, state.now_ms);
+    let typed = Input::default();
+    let drill = None;
+    let error = None;
+    let opened_ms = state.clock.now_ms();
     let expected = sanitize(&insight::expected(&state.view, &operation));
     let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_ms };
     state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
@@ -256,7 +259,10 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
 
 /// Quits, or first asks what to do with this console's active faults on an attached cluster.
 pub(crate) fn quit(state: &mut State) -> Vec<Effect> {
-    if state.gone || state.view.session.hosting != Hosting::Attached || injected_fault_count(&state.view) == 0 {
+    if state.connection.is_closed()
+        || state.view.session.hosting != Hosting::Attached
+        || injected_fault_count(&state.view) == 0
+    {
         return vec![Effect::Quit];
     }
     open_choice(state, Question::Quit);
@@ -287,7 +293,7 @@ pub(crate) fn ignores_input(state: &State) -> bool {
         | InputMode::Groups(_)
         | InputMode::Detail { .. } => return false,
     };
-    state.now_ms < opened + INPUT_GUARD_MS
+    state.clock.now_ms() < opened + INPUT_GUARD_MS
 }
 
 pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -> Vec<Effect> {
@@ -303,7 +309,8 @@ pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -
             choose(state, chosen)
         }
         (Dialog::Preview(preview), DialogAction::Accept) => {
-            let (operation, decided) = (preview.operation.clone(), preview.impact.clone());
+            let operation = preview.operation.clone();
+            let decided = preview.impact.clone();
             run_confirmed(state, operation, &decided, None)
         }
         (Dialog::Confirm(_), DialogAction::Accept) => accept_confirm(state),
@@ -400,7 +407,7 @@ fn choose(state: &mut State, chosen: Choice) -> Vec<Effect> {
     match chosen {
         Choice::Disarm => send(state, Operation::Disarm),
         Choice::Heal => {
-            state.leaving = Some(state.next_id);
+            state.requests.quit_after_next();
             send(state, Operation::Heal)
         }
         Choice::Leave => vec![Effect::Quit],
@@ -420,7 +427,9 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
         confirm.error = Some(format!("type {} to confirm, or press Esc", confirm.impact.wants));
         return Vec::new();
     }
-    let (operation, decided, drill) = (confirm.operation.clone(), confirm.impact.clone(), confirm.drill);
+    let operation = confirm.operation.clone();
+    let decided = confirm.impact.clone();
+    let drill = confirm.drill;
     run_confirmed(state, operation, &decided, drill)
 }
 
@@ -437,7 +446,7 @@ fn run_confirmed(
         return Vec::new();
     }
     let now = impact::of(&state.view, &operation);
-    let names_cluster = drill.is_some() && state.attachment.is_production;
+    let names_cluster = drill.is_some() && state.connection.attachment().is_production;
     let same = |now: &Impact| {
         (now.leader, now.quorum) == (decided.leader, decided.quorum) && (names_cluster || now.wants == decided.wants)
     };
@@ -610,7 +619,7 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
     if let Some(error) = &arm.error {
         LineWriter::new(buf, below, 3, state).put(error, theme.style(Slot::Error));
     }
-    let keys = match (can_drill, state.ascii) {
+    let keys = match (can_drill, state.display.is_ascii()) {
         (true, false) => "← → choose  Tab next  Enter arms  Esc cancels",
         (true, true) => "left right choose  Tab next  Enter arms  Esc cancels",
         (false, _) => "Tab next  Enter arms  Esc cancels",

@@ -166,7 +166,8 @@ pub(crate) fn open(state: &mut State) {
 
 pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effect> {
     let InputMode::Drills(drills) = &mut state.mode else { return Vec::new() };
-    let (last, is_list) = (drills.all.len().saturating_sub(1), state.drill.is_none() && !drills.is_open);
+    let last = drills.all.len().saturating_sub(1);
+    let is_list = state.drill.is_none() && !drills.is_open;
     match action {
         DrillsAction::Up if is_list => drills.selected = drills.selected.saturating_sub(1),
         DrillsAction::Down if is_list => drills.selected = (drills.selected + 1).min(last),
@@ -175,7 +176,10 @@ pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effe
         DrillsAction::Pauses => drills.pauses = !drills.pauses,
         DrillsAction::Abort => return stop_all(state),
         DrillsAction::Go => return on_enter(state),
-        DrillsAction::Back if drills.is_open && state.drill.is_none() => (drills.is_open, drills.scroll) = (false, 0),
+        DrillsAction::Back if drills.is_open && state.drill.is_none() => {
+            drills.is_open = false;
+            drills.scroll = 0;
+        }
         DrillsAction::Back => state.mode = InputMode::Browse,
     }
     Vec::new()
@@ -188,7 +192,8 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
     drills.scroll = 0;
     match &state.drill {
         Some(run) if run.end.is_some() => {
-            (state.drill, drills.is_open) = (None, false);
+            state.drill = None;
+            drills.is_open = false;
             Vec::new()
         }
         Some(run) if run.progress.question.is_some() => vec![Effect::AnswerDrill],
@@ -210,8 +215,11 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     if !matches!(state.view.session.mode, SessionMode::Own) && !state.view.session.mode.allows(Access::Chaos) {
         return warn(state, "read-only: press A and arm for a drill");
     }
-    let faults: Vec<_> =
-        drill.steps.iter().flat_map(|step| preview(&state.view, &state.capabilities, state.grammar, step)).collect();
+    let faults: Vec<_> = drill
+        .steps
+        .iter()
+        .flat_map(|step| preview(&state.view, &state.connection.capabilities(), state.connection.grammar(), step))
+        .collect();
     if let Some(why) = faults.iter().find_map(|fault| fault.impossible.clone()) {
         return warn(state, &format!("cannot run here: {why}"));
     }
@@ -220,10 +228,10 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         .filter_map(|fault| fault.operation.zip(fault.impact))
         .min_by_key(|(_, impact)| impact.is_mild());
     match worst {
-        Some((operation, impact)) if state.attachment.is_production => {
+        Some((operation, impact)) if state.connection.attachment().is_production => {
             dialog::open_confirm(state, operation, Impact { wants: sanitize(&state.view.name), ..impact });
         }
-        None if state.attachment.is_production => {
+        None if state.connection.attachment().is_production => {
             return warn(
                 state,
                 "in production, run this drill with `raft-tui drill run`, which asks for the cluster's name",
@@ -242,7 +250,8 @@ pub(crate) fn start(state: &mut State, wish: DrillRequest) -> Vec<Effect> {
     let mut drills = DrillsPanel::listed();
     drills.selected = drills.all.iter().position(|(name, _)| *name == wish.name).unwrap_or(0);
     let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
-    (state.mode, state.search) = (InputMode::Drills(drills), None);
+    state.mode = InputMode::Drills(drills);
+    state.search = None;
     state.drill =
         Some(DrillRun { title, progress: crate::drill::progress::DrillProgress::default(), aborts: false, end: None });
     vec![Effect::StartDrill(wish)]
@@ -275,7 +284,7 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
 /// Stores the running drill's progress or result.
 pub(crate) fn on_update(state: &mut State, news: DrillUpdate) {
     let Some(run) = &mut state.drill else { return };
-    state.dirty = true;
+    state.display.invalidate();
     match news {
         DrillUpdate::Progress(progress) => run.progress = progress,
         DrillUpdate::Ended(end) => {
@@ -350,7 +359,8 @@ fn list_lines(drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
 /// Returns the lines that describe what the selected drill would do now.
 fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
     let Some((name, drill)) = drills.picked() else { return Lines::new() };
-    let (text, muted) = (theme.style(Slot::Text), theme.style(Slot::Muted));
+    let text = theme.style(Slot::Text);
+    let muted = theme.style(Slot::Muted);
     let mut lines = Lines::new();
     push_labeled(&mut lines, theme, columns, "expected", &drill.hypothesis, theme.style(Slot::Title));
     if let Some(why) = &drill.why {
@@ -367,7 +377,7 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
             &format!("{}, for {lasts}", step.note),
             text,
         );
-        for fault in preview(&state.view, &state.capabilities, state.grammar, step) {
+        for fault in preview(&state.view, &state.connection.capabilities(), state.connection.grammar(), step) {
             push_fault(&mut lines, theme, columns, &fault);
         }
         for text in &step.meanwhile {

@@ -43,7 +43,7 @@ fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Optio
     // Group the nodes by the leader report in which their acknowledgment first appeared.
     let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();
     for node in all {
-        known.entry(state.told.on_disk_us(node, index)).or_default().push(node);
+        known.entry(state.entry_history.on_disk_us(node, index)).or_default().push(node);
     }
     let by = |(us, nodes): (&Option<u64>, &Vec<NodeId>)| match us {
         Some(us) => format!("{} by {}", format_node_ids(nodes), clock(*us)),
@@ -56,7 +56,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
     let context = DrawContext::new(state, theme);
     let mut lines = Vec::new();
     let mut say = |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, value, slot, theme, columns));
-    let command = state.told.command(index);
+    let command = state.entry_history.command(index);
     // Where logs differ, the page is about the selected node's entry.
     let holder = state.selected_node().filter(|node| node.term_at(index).is_some()).or(context.leader);
     let is_conflict = holder.is_some_and(|node| matches!(cell(node, context.leader, index), Cell::Conflict(_)));
@@ -70,13 +70,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
     if let Some(term) = holder.and_then(|node| node.term_at(index)) {
         say("term", &term.to_string(), Slot::Text);
     }
-    if let Some((marked, chain)) = state.told.chain(index).filter(|_| !is_conflict) {
+    if let Some((marked, chain)) = state.entry_history.chain(index).filter(|_| !is_conflict) {
         let until = if marked == index { "here".to_owned() } else { format!("entry {marked}") };
         say("chain", &format!("{chain}: the log up to {until}"), Slot::Text);
     }
     let stages = [
-        ("proposed", state.told.proposed_us(index)),
-        ("committed", state.told.committed_us(index)),
+        ("proposed", state.entry_history.proposed_us(index)),
+        ("committed", state.entry_history.committed_us(index)),
         ("applied", command.map(|(_, at_us)| at_us)),
     ];
     let stages: Vec<_> = stages.iter().filter_map(|(what, us)| Some(format!("{what} {}", clock((*us)?)))).collect();

@@ -10,9 +10,8 @@ use crate::model::Hosting;
 use crate::tui::action::BrowseAction;
 use crate::tui::elements::Pane;
 use crate::tui::event_log::{EventCursor, EventLine, Routine};
-use crate::tui::filters::matches_filter;
+use crate::tui::filters::{self, matches_filter};
 use crate::tui::glyphs::Glyphs;
-use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
@@ -28,19 +27,53 @@ const DATE_LEN: usize = 10;
 /// The maximum number of rows per event.
 const MAX_EVENT_ROWS: usize = 3;
 
+/// The filter and the pins of the events pane.
+#[derive(Clone, Debug, Default)]
+pub struct EventsPanel {
+    /// Whether every protocol event is shown, instead of only milestones.
+    shows_all: bool,
+    filter: String,
+    /// The pinned events. These are copies, because the event log drops old lines.
+    pins: Vec<EventLine>,
+}
+
+impl EventsPanel {
+    pub const fn shows_all(&self) -> bool {
+        self.shows_all
+    }
+
+    pub fn show_all(&mut self, shows_all: bool) {
+        self.shows_all = shows_all;
+    }
+
+    pub fn filter(&self) -> &str {
+        &self.filter
+    }
+
+    pub const fn filter_mut(&mut self) -> &mut String {
+        &mut self.filter
+    }
+
+    /// Copies the filter and the level of detail from `other`.
+    pub fn copy_preferences(&mut self, other: &Self) {
+        self.shows_all = other.shows_all;
+        self.filter.clone_from(&other.filter);
+    }
+}
+
 /// Returns whether an event is shown. A filter searches all events, not only milestones.
 #[must_use]
 pub fn shows_event(state: &State, line: &EventLine) -> bool {
-    if state.filters.events.is_empty() {
-        state.shows_all_events || line.milestone.is_some()
+    if state.panels.events.filter.is_empty() {
+        state.panels.events.shows_all || line.milestone.is_some()
     } else {
-        matches_filter(&state.filters.events, event_text(state, line))
+        matches_filter(&state.panels.events.filter, event_text(state, line))
     }
 }
 
 #[must_use]
 pub fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
-    line.milestone.as_ref().filter(|_| !state.shows_all_events).unwrap_or(&line.text)
+    line.milestone.as_ref().filter(|_| !state.panels.events.shows_all).unwrap_or(&line.text)
 }
 
 /// Returns the serial number of the newest event that is shown.
@@ -51,7 +84,7 @@ pub fn newest_event(state: &State) -> Option<u64> {
 
 /// Moves the selection by `by` events. Positive values move to older events.
 pub(crate) fn move_selection(state: &mut State, by: i64) {
-    let rows = usize::from(layout::areas(state.width, state.height, state).event_rows().max(1));
+    let rows = usize::from(state.areas().event_rows().max(1));
     let lines = state.events.lines.iter().rev().filter(|line| shows_event(state, line));
     let shown: Vec<u64> = lines.map(|line| line.serial).collect();
     let Some(last) = shown.len().checked_sub(1) else { return };
@@ -72,19 +105,19 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    let glyphs = Glyphs::of(state.ascii);
-    let areas = layout::areas(state.width, state.height, state);
+    let glyphs = state.glyphs();
+    let areas = state.areas();
     let note = frame_note(state, theme);
-    let focused = state.focus == Pane::Events;
+    let focused = state.layout.focus() == Pane::Events;
     let frame = PaneFrame { title: "What happened", note: &note, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, area, buf, &frame);
     let height = usize::from(inner.height);
 
     // Pins and pending requests each take at most half of the free rows, so that events stay
     // visible.
-    let pins = state.pins.events.iter().rev().take(height / 2);
+    let pins = state.panels.events.pins.iter().rev().take(height / 2);
     let mut lines: Vec<_> = pins.map(|event| pinned_line(state, theme, event)).collect();
-    for pending in state.asked.iter().rev().take((height - lines.len()).div_ceil(2)) {
+    for pending in state.requests.pending().iter().rev().take((height - lines.len()).div_ceil(2)) {
         let text = format!("waiting: {} {}", pending.line, glyphs.ellipsis);
         lines.push(vec![spacer(2), span(text, theme.style(Slot::Info))]);
     }
@@ -121,7 +154,7 @@ fn event_lines(state: &State, theme: &Theme, event: &EventLine, is_selected: boo
     let mut prefix = vec![selection_marker(state, theme, is_selected), spacer(1)];
     prefix.extend(time_column(state, theme, event));
     let mut lines = Vec::new();
-    for text in wrap_event(state, event, columns, Glyphs::of(state.ascii)) {
+    for text in wrap_event(state, event, columns, state.glyphs()) {
         let mut line = std::mem::replace(&mut prefix, vec![spacer(2 + TIME_WIDTH + 1)]);
         line.push(span(text, tone_style(theme, event.tone)));
         lines.push(line);
@@ -137,7 +170,7 @@ fn event_lines(state: &State, theme: &Theme, event: &EventLine, is_selected: boo
 
 /// Returns an event's time, padded to the start of the text column.
 fn time_column(state: &State, theme: &Theme, event: &EventLine) -> [Span; 2] {
-    let text = fit(&format_time(state, event), TIME_WIDTH, Glyphs::of(state.ascii)).into_owned();
+    let text = fit(&format_time(state, event), TIME_WIDTH, state.glyphs()).into_owned();
     let padding = spacer(TIME_WIDTH + 1 - width(&text));
     [span(text, theme.style(Slot::Muted)), padding]
 }
@@ -149,7 +182,7 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
     let note = match (state.events.at, newest) {
         (_, None) => span("nothing yet", muted),
         (None, Some(_)) => {
-            let other = if state.shows_all_events { "milestones only" } else { "all events" };
+            let other = if state.panels.events.shows_all { "milestones only" } else { "all events" };
             span(format!("{} {other}", state.keymap.key_of(BrowseAction::AllEvents)), muted)
         }
         (Some(at), Some(_)) if newest_event(state) > Some(at.top) => {
@@ -158,7 +191,7 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
         }
         (Some(_), Some(_)) => span("F follow", muted),
     };
-    let filter = &state.filters.events;
+    let filter = &state.panels.events.filter;
     let note = if filter.is_empty() {
         note
     } else {
@@ -225,4 +258,23 @@ fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option
         top = next;
     }
     Some(top)
+}
+
+/// Switches between all events and milestones only.
+pub(crate) fn toggle_all(state: &mut State) {
+    state.panels.events.shows_all = !state.panels.events.shows_all;
+    state.events.at = None;
+}
+
+/// Pins or unpins the selected event. Without a selection, removes all pins, or pins the newest
+/// event if there are none.
+pub(crate) fn toggle_pin(state: &mut State) {
+    let newest = newest_event(state);
+    let selected = state.events.at.map(|at| at.selected);
+    let pins = &mut state.panels.events.pins;
+    if selected.is_none() && !pins.is_empty() {
+        pins.clear();
+    } else if let Some(line) = selected.or(newest).and_then(|serial| state.events.line(serial)) {
+        filters::toggle_pin(pins, line.clone(), |a, b| (a.at_us, &a.text) == (b.at_us, &b.text));
+    }
 }

@@ -39,7 +39,8 @@ fn outcome_name(past: &PastForecast) -> &'static str {
 /// Returns the lines for the forecast numbered `shown`, or else for the list of forecasts.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u64>) -> Vec<Vec<Span>> {
     let forecasts = &state.view.forecast_log.forecasts;
-    let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
+    let muted = theme.style(Slot::Muted);
+    let text = theme.style(Slot::Text);
     if let Some(past) = forecasts.iter().find(|past| Some(past.number) == shown) {
         return forecast_lines(state, past, theme, columns);
     }

@@ -11,7 +11,6 @@ use crate::session::groups::SurveyResult;
 use crate::tui::action::OverlayAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::split_rows;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
@@ -24,7 +23,9 @@ use crate::util::text::{clip, columns};
 
 /// Returns the groups that match the filter of the open list.
 pub fn matching_groups(state: &State) -> Vec<&GroupHealth> {
-    let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, &state.groups) else { return Vec::new() };
+    let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, state.connection.groups()) else {
+        return Vec::new();
+    };
     let wanted = list.filter.value().to_lowercase();
     groups.groups().iter().filter(|group| wanted.is_empty() || group.name.to_lowercase().contains(&wanted)).collect()
 }
@@ -35,7 +36,7 @@ fn selected(state: &State) -> Option<String> {
 }
 
 pub(crate) fn open(state: &mut State) {
-    if state.groups.is_some() {
+    if state.connection.groups().is_some() {
         state.mode = InputMode::Groups(FilteredList::default());
     } else {
         toast(state, Tone::Warn, "there is no list: attach to a cluster that has many Raft groups".to_owned());
@@ -45,7 +46,8 @@ pub(crate) fn open(state: &mut State) {
 /// Replaces the list of groups. The selection follows its group, unless the top row is selected.
 pub fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
-    (state.groups, state.dirty) = (Some(groups), true);
+    state.connection.set_groups(groups);
+    state.display.invalidate();
     let place = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
     if let InputMode::Groups(list) = &mut state.mode
         && list.selected > 0
@@ -66,14 +68,16 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page: usiz
 }
 
 pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let Some(groups) = &state.groups else { return };
-    let (muted, glyphs) = (theme.style(Slot::Muted), Glyphs::of(state.ascii));
+    let Some(groups) = state.connection.groups() else { return };
+    let muted = theme.style(Slot::Muted);
+    let glyphs = state.glyphs();
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
     let inner = draw_popup(state, theme, &title, &[span("Enter opens  Esc closes", muted)], area, buf);
     let mut pen = LineWriter::new(buf, inner, 0, state);
     pen.skip(1).put("search ", theme.style(Slot::Key));
     draw_input(&mut pen, &list.filter, theme);
-    let (all, height) = (matching_groups(state), usize::from(inner.height.saturating_sub(2)).max(1));
+    let all = matching_groups(state);
+    let height = usize::from(inner.height.saturating_sub(2)).max(1);
     if all.is_empty() {
         LineWriter::new(buf, inner, 2, state)
             .skip(1)

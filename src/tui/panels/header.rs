@@ -10,7 +10,6 @@ use super::{dialog, health};
 use crate::insight;
 use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
 use crate::raft::NodeId;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::Areas;
 use crate::tui::seek::{Position, SPEEDS};
 use crate::tui::state::{InputMode, State};
@@ -26,7 +25,8 @@ const LONG_MODE_WIDTH: u16 = 80;
 const LONG_CLOCK_WIDTH: u16 = 110;
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
-    let (area, view) = (areas.header, &*insight::as_running(&state.view));
+    let area = areas.header;
+    let view = &*insight::as_running(&state.view);
     buf.set_style(area, theme.style(Slot::Bar));
     let mut first = identity(state, theme);
     first.extend([leadership(state, view, theme), nodes_up(view, theme)]);
@@ -50,7 +50,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 
 /// Returns the header items for the cluster's name and the session's mode.
 fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
-    let (view, bar) = (&state.view, theme.style(Slot::Bar));
+    let view = &state.view;
+    let bar = theme.style(Slot::Bar);
     let mut all = vec![status_item(3, vec![span("raft-tui", bar)])];
     if !["", "main"].contains(&view.branch.as_str()) {
         all.push(status_item(8, vec![span(sanitize(&view.branch), theme.style(Slot::InProcess))]));
@@ -63,10 +64,10 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
         Hosting::Processes => all.push(status_item(5, vec![span("PROCESSES", theme.style(Slot::Processes))])),
         Hosting::Attached => {
             let name = sanitize(&view.name);
-            let short = vec![span(truncate(&name, 12, Glyphs::of(state.ascii)).into_owned(), bar)];
+            let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
             all.push(StatusItem { keep: EXPANDABLE, long: vec![span(name, bar)], short });
             let band = |word| vec![span(word, theme.style(Slot::Violation))];
-            all.push(if state.attachment.is_production {
+            all.push(if state.connection.attachment().is_production {
                 StatusItem { keep: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
             } else {
                 status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
@@ -98,7 +99,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
             (format!("{} led", leader.id), format!(" term {}", or_dash(leader.term)), Slot::Muted)
         }
         [leader] => {
-            let star = Glyphs::of(state.ascii).leader;
+            let star = state.glyphs().leader;
             (format!("{star} {} leads term {}", leader.id, or_dash(leader.term)), String::new(), Slot::Leader)
         }
         [..] => {
@@ -159,8 +160,9 @@ fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
     let style = theme.style(slot);
     let long = mode_label(state);
     let cut = long.strip_suffix(" read-only").or_else(|| long.strip_suffix(" left"));
-    let short = cut.filter(|_| state.width < LONG_MODE_WIDTH).unwrap_or(&long);
-    let (short, long) = (vec![span(format!(" {short} "), style)], vec![span(format!(" {long} "), style)]);
+    let short = cut.filter(|_| state.display.width() < LONG_MODE_WIDTH).unwrap_or(&long);
+    let short = vec![span(format!(" {short} "), style)];
+    let long = vec![span(format!(" {long} "), style)];
     Some(StatusItem { keep: 9, long, short })
 }
 
@@ -184,11 +186,12 @@ fn position(state: &State, position: &Position) -> String {
 
 /// Returns the right end of the header: the pace, and the cluster's time.
 fn clock(state: &State, theme: &Theme) -> Vec<Span> {
-    let (view, is_roomy) = (&state.view, state.width >= LONG_CLOCK_WIDTH);
+    let view = &state.view;
+    let is_roomy = state.display.width() >= LONG_CLOCK_WIDTH;
     let is_attached = view.session.hosting == Hosting::Attached;
     let pace = match &state.replay {
         Some(here) => return vec![span(position(state, here), theme.style(Slot::Stopped))],
-        None if state.gone => {
+        None if state.connection.is_closed() => {
             span(if is_attached { " CONNECTION ENDED " } else { " CLUSTER ENDED " }, theme.style(Slot::Violation))
         }
         None if is_attached => return vec![report_age(state, theme)],

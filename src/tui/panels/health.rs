@@ -7,7 +7,6 @@ use super::safety;
 use crate::insight::{self, Hold, Verdict};
 use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
 use crate::tui::action::BrowseAction;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{EXPANDABLE, StatusItem, status_item};
@@ -103,7 +102,8 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
     );
     all.extend(view.alarms.first().map(|alarm| bad(8, format!("ALARMS {}", view.alarms.len()), describe_alarm(alarm))));
     if let Some(first) = view.faults.first() {
-        let (count, style) = (counted(view.faults.len(), "fault", "faults"), theme.style(Slot::Warn));
+        let count = counted(view.faults.len(), "fault", "faults");
+        let style = theme.style(Slot::Warn);
         let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
         let left = first.left_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
@@ -156,7 +156,7 @@ pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
 /// Returns a chart of the last minute's write throughput, across all clients.
 fn throughput_chart(state: &State, theme: &Theme) -> Option<Vec<Span>> {
     let lately = insight::lately(&state.view)?;
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let most = lately.rates.iter().copied().fold(0.0, f32::max);
     let seconds = lately.rates.len().div_ceil(BARS).max(1);
     let bar = |part: &[f32]| glyphs.level(f64::from(part.iter().copied().fold(0.0, f32::max) / most));

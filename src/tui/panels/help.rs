@@ -145,16 +145,16 @@ fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
 pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Binding| {
         let needs_mode = matches!(row.need, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
-        (!needs_mode || row.need.is_hinted(state.capabilities))
-            && (row.context != Context::Stage || state.stage.is_some())
+        (!needs_mode || row.need.is_hinted(state.connection.capabilities()))
+            && (row.context != Context::Stage || state.presentation.is_some())
     };
     let keys = ORDER.into_iter().flat_map(|context| TABLE.iter().filter(move |row| row.context == context));
-    let needs_arming = Requirement::Arm.is_hinted(state.capabilities);
-    let operations = state.grammar.help().filter(|(how, what)| {
+    let needs_arming = Requirement::Arm.is_hinted(state.connection.capabilities());
+    let operations = state.connection.grammar().help().filter(|(how, what)| {
         (needs_arming || !how.contains("arm"))
-            && (state.capabilities.simulation.is_yes() || !what.starts_with("simulated"))
+            && (state.connection.capabilities().simulation.is_yes() || !what.starts_with("simulated"))
     });
-    let signs = symbols(Glyphs::of(state.ascii));
+    let signs = symbols(state.glyphs());
     let all = keys
         .filter(concerns)
         .map(HelpEntry::Key)
@@ -217,7 +217,9 @@ fn run_binding(state: &mut State, row: &'static Binding) -> Vec<Effect> {
 
 pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let found = find(state, help.filter.value());
-    let (mut lines, mut selected, mut heading) = (Vec::new(), 0..0, "");
+    let mut lines = Vec::new();
+    let mut selected = 0..0;
+    let mut heading = "";
     for (place, entry) in found.iter().enumerate() {
         if entry.heading() != std::mem::replace(&mut heading, entry.heading()) {
             lines.push(vec![span(heading, theme.style(Slot::Heading))]);
@@ -249,8 +251,12 @@ pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect
 fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: bool, columns: u16) -> Vec<Vec<Span>> {
     let (name, text, slots) = match entry {
         HelpEntry::Key(row) => {
-            let keys = if state.ascii { state.keymap.keys(row).join(" ").into() } else { state.keymap.shown(row) };
-            match row.need.met(state.capabilities, &state.view.session.mode) {
+            let keys = if state.display.is_ascii() {
+                state.keymap.keys(row).join(" ").into()
+            } else {
+                state.keymap.shown(row)
+            };
+            match row.need.met(state.connection.capabilities(), &state.view.session.mode) {
                 Can::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
                 Can::No(why) => (keys, format!("{} ({why})", row.help).into(), [Slot::Placeholder; 2]),
             }
@@ -264,16 +270,12 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
     let row = |(at, part): (usize, String)| {
         let style = theme.style(slots[0]);
         let marker = if is_selected && at == 0 {
-            span(Glyphs::of(state.ascii).mark, style.patch(theme.style(Slot::Key)))
+            span(state.glyphs().mark, style.patch(theme.style(Slot::Key)))
         } else {
             span(" ", style)
         };
         let name = format!(" {}", padded(if at == 0 { &name } else { "" }, indent));
         vec![marker, span(name, style), span(part, theme.style(slots[1]))]
     };
-    wrap(&Glyphs::of(state.ascii).spell(&text), columns.saturating_sub(indent))
-        .into_iter()
-        .enumerate()
-        .map(row)
-        .collect()
+    wrap(&state.glyphs().spell(&text), columns.saturating_sub(indent)).into_iter().enumerate().map(row).collect()
 }

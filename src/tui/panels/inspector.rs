@@ -110,7 +110,8 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
         let old =
             context.state.age_us(node).map_or_else(|| String::from("no report yet"), |us| format!("age {}", age(us)));
         let round_trip = reach.round_trip_us.map_or_else(|| String::from(unknown), duration);
-        let (address, heard) = (or_unknown(&reach.address), format!("{old}  rtt {round_trip}"));
+        let address = or_unknown(&reach.address);
+        let heard = format!("{old}  rtt {round_trip}");
         // In a narrow panel the timings get their own line, so that changing numbers do not shift
         // the layout.
         if usize::from(columns) >= LABEL_WIDTH + address.chars().count() + 2 + TIMINGS_WIDTH {
@@ -152,7 +153,8 @@ pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u1
 /// Returns the lines about a polled member's status and its unavailable data sources.
 fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let time = |us: Option<u64>| or_dash(us.map(duration));
-    let (vitals, last) = (&node.vitals, node.last.map(|last| last.index));
+    let vitals = &node.vitals;
+    let last = node.last.map(|last| last.index);
     let mut facts: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
     facts.extend([
         (
@@ -204,7 +206,8 @@ fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, col
 /// Returns labeled values for a node's term, vote, log and state machine.
 fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
     let name = |id: Option<NodeId>| id.map_or_else(|| String::from(unknown), |id| id.to_string());
-    let (term, vote) = (status.hard_state.current_term, status.hard_state.voted_for);
+    let term = status.hard_state.current_term;
+    let vote = status.hard_state.voted_for;
     let snapshot =
         if status.snapshot == Index::ZERO { String::new() } else { format!(", snapshot {}", status.snapshot) };
     let log = if status.last.index < status.first_index {
@@ -222,7 +225,8 @@ fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
 
 /// Returns labeled values for a running node's timers, votes and traffic.
 fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static str, String)> {
-    let (status, metrics) = (&own.status, &own.metrics);
+    let status = &own.status;
+    let metrics = &own.metrics;
     let ticks = |ticks: u64| duration(ticks * TICK_US);
     let timer = if status.role == Role::Leader {
         format!("heartbeat in {}, every {}", ticks(status.heartbeat_in), ticks(own.heartbeat_ticks))
@@ -238,7 +242,8 @@ fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static 
         facts.push(("receives", format!("snapshot, {} of {} ({}%)", size(done), size(all), percent(done, all))));
     }
     let (received, sent) = (rate(metrics.in_per_second), rate(metrics.out_per_second));
-    let (all_in, all_out) = (metrics.messages_in, metrics.messages_out);
+    let all_in = metrics.messages_in;
+    let all_out = metrics.messages_out;
     facts.push(("messages", format!("in {received}/s ({all_in}), out {sent}/s ({all_out})")));
     facts
 }

@@ -24,7 +24,7 @@ pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
         |from, to| matches!(insight::link(&state.view, from, to).reachability, insight::Reachability::Closed { .. });
     let is_bad = |(from, to): &(NodeId, NodeId)| from != to && (state.view.is_cut(*from, *to) || is_closed(*from, *to));
     let mut bad: Vec<_> = ids().flat_map(|from| ids().map(move |to| (from, to))).filter(is_bad).collect();
-    bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.selected));
+    bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.panels.nodes.selected()));
     bad.first().map(|(from, to)| Topic::Link { from: *from, to: *to })
 }
 
@@ -64,7 +64,10 @@ impl<'a> LinkCell<'a> {
             // about the link now.
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.past.faults.iter().any(|fault| fault.ended_us > Some(since_us));
-            if was_healed && context.state.capabilities.is_own && context.view.rules_on(from, to).next().is_none() {
+            if was_healed
+                && context.state.connection.capabilities().is_own
+                && context.view.rules_on(from, to).next().is_none()
+            {
                 *lost = ProbeLoss::default();
             }
         }
@@ -147,7 +150,8 @@ impl<'a> LinkCell<'a> {
 /// Returns the link matrix, followed by a line for each abnormal link.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let context = DrawContext::new(state, theme);
-    let (muted, heading) = (theme.style(Slot::Muted), theme.style(Slot::Heading));
+    let muted = theme.style(Slot::Muted);
+    let heading = theme.style(Slot::Heading);
     let ids: Vec<NodeId> = state.view.nodes.iter().map(|node| node.id).collect();
     let name = layout::name_width(state) + 2;
     let each = columns.saturating_sub(name) / u16::try_from(ids.len()).unwrap_or(u16::MAX).max(1);

@@ -32,9 +32,38 @@ const GAP: LogColumn = LogColumn { index: None, width: 2 };
 /// A bar covers at least this many entries, so that a small lag looks small.
 const SPAN_MIN: u64 = 100;
 
+/// The scroll position and cursor of the log pane.
+#[derive(Clone, Debug, Default)]
+pub struct LogPanel {
+    scroll: LogScroll,
+    /// The entry that the user has moved to, if any.
+    cursor: Option<Index>,
+}
+
+impl LogPanel {
+    pub const fn scroll(&self) -> LogScroll {
+        self.scroll
+    }
+
+    #[cfg(test)]
+    pub fn set_scroll(&mut self, scroll: LogScroll) {
+        self.scroll = scroll;
+    }
+
+    pub const fn cursor(&self) -> Option<Index> {
+        self.cursor
+    }
+
+    #[cfg(test)]
+    pub fn set_cursor(&mut self, cursor: Option<Index>) {
+        self.cursor = cursor;
+    }
+}
+
 /// The scroll position of the log pane.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogScroll {
+    #[default]
     Follow,
     /// The pane starts at this log index.
     From(Index),
@@ -70,7 +99,7 @@ pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut room: 
 #[must_use]
 pub fn visible_columns(state: &State, room: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
-    if let LogScroll::From(first) = state.log {
+    if let LogScroll::From(first) = state.panels.log.scroll {
         return fit_columns(state, first.0.max(1)..=end, room);
     }
     let newest =
@@ -83,14 +112,15 @@ pub fn visible_columns(state: &State, room: u16) -> Vec<LogColumn> {
     if pinned.is_empty() {
         return all;
     }
-    let (next, used) = (conflict.from + pinned.len() as u64, pinned.iter().map(|column| column.width).sum::<u16>());
+    let next = conflict.from + pinned.len() as u64;
+    let used = pinned.iter().map(|column| column.width).sum::<u16>();
     [pinned, vec![GAP], newest(next, room.saturating_sub(used + GAP.width))].concat()
 }
 
 /// Returns the indexes of the visible log entries.
 #[must_use]
 pub fn visible_indexes(state: &State) -> Vec<u64> {
-    let room = layout::areas(state.width, state.height, state).log_room(state);
+    let room = state.areas().log_room(state);
     visible_columns(state, room).into_iter().filter_map(|column| column.index).collect()
 }
 
@@ -99,11 +129,12 @@ pub fn visible_indexes(state: &State) -> Vec<u64> {
 #[must_use]
 pub fn marked_entry(state: &State) -> Option<Index> {
     let standout = || {
-        let (node, leader) = (state.selected_node()?, state.view.leader());
+        let node = state.selected_node()?;
+        let leader = state.view.leader();
         let stands_out = |index: &Index| matches!(cell(node, leader, *index), Cell::Conflict(_) | Cell::Pending(_));
         visible_indexes(state).into_iter().map(Index).find(stands_out)
     };
-    state.entry.or_else(standout)
+    state.panels.log.cursor.or_else(standout)
 }
 
 /// Returns the entry that Enter opens: the marked one, or the last.
@@ -114,7 +145,7 @@ pub fn selected_entry(state: &State) -> Option<Index> {
 
 /// Returns the first visible index when `last` is the last visible index.
 fn first_before(state: &State, last: u64) -> u64 {
-    let room = layout::areas(state.width, state.height, state).log_room(state);
+    let room = state.areas().log_room(state);
     fit_columns(state, (1..=last).rev(), room).last().and_then(|column| column.index).unwrap_or(last)
 }
 
@@ -125,14 +156,15 @@ fn oldest_index(state: &State) -> u64 {
 
 /// Selects an entry and scrolls it into view.
 pub(crate) fn select_entry(state: &mut State, index: u64) {
-    state.entry = Some(Index(index));
+    state.panels.log.cursor = Some(Index(index));
     let shown = visible_indexes(state);
     if shown.contains(&index) {
         return;
     }
     let is_before = shown.first().is_none_or(|first| index < *first);
     let first = if is_before { index } else { first_before(state, index) };
-    state.log = if index >= layout::log_end(state) { LogScroll::Follow } else { LogScroll::From(Index(first.max(1))) };
+    state.panels.log.scroll =
+        if index >= layout::log_end(state) { LogScroll::Follow } else { LogScroll::From(Index(first.max(1))) };
 }
 
 /// Moves the log cursor by `by` entries.
@@ -146,19 +178,20 @@ pub(crate) fn move_cursor(state: &mut State, by: i64) {
 /// Scrolls the log without moving the cursor.
 pub(crate) fn scroll(state: &mut State, by: i64) {
     let at_end = first_before(state, layout::log_end(state));
-    let first = if let LogScroll::From(first) = state.log { first.0 } else { at_end };
+    let first = if let LogScroll::From(first) = state.panels.log.scroll { first.0 } else { at_end };
     let next = first.saturating_add_signed(by).max(oldest_index(state).saturating_sub(1).max(1));
     let is_end = next >= at_end;
-    state.log = if is_end { LogScroll::Follow } else { LogScroll::From(Index(next)) };
+    state.panels.log.scroll = if is_end { LogScroll::Follow } else { LogScroll::From(Index(next)) };
 }
 
 /// Jumps to the first entry, or resumes following the end of the log.
 pub(crate) fn jump_to_edge(state: &mut State, first: bool) {
-    state.entry = None;
-    state.log = LogScroll::Follow;
+    state.panels.log.cursor = None;
+    state.panels.log.scroll = LogScroll::Follow;
     if first {
         let oldest = oldest_index(state);
-        (state.entry, state.log) = (Some(Index(oldest)), LogScroll::From(Index(oldest)));
+        state.panels.log.cursor = Some(Index(oldest));
+        state.panels.log.scroll = LogScroll::From(Index(oldest));
     }
 }
 
@@ -166,12 +199,12 @@ pub(crate) fn jump_to_edge(state: &mut State, first: bool) {
 /// end.
 pub(crate) fn select_next_problem(state: &mut State) {
     let all = standouts(&state.view);
-    let here = state.entry.map(|entry| (entry.0, state.selected));
+    let here = state.panels.log.cursor.map(|entry| (entry.0, state.panels.nodes.selected()));
     let next =
         all.iter().find(|one| here.is_none_or(|here| (one.from, one.node) > here)).or_else(|| all.first()).copied();
     match next {
         Some(next) => {
-            state.selected = next.node;
+            state.panels.nodes.select(next.node);
             select_entry(state, next.from);
         }
         None => toast(state, Tone::Good, String::from("no entry is missing, uncommitted or in conflict")),
@@ -213,7 +246,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         return draw_index_bars(state, theme, area, buf);
     }
     let context = DrawContext::new(state, theme);
-    let focused = state.focus == Pane::Log;
+    let focused = state.layout.focus() == Pane::Log;
     if !areas.is_joined {
         let note = legend(state, theme, area.width.saturating_sub(12));
         draw_frame(state, theme, area, buf, &PaneFrame { title: "Log", note: &note, focused, boxed: areas.boxed });
@@ -226,7 +259,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         standouts: standouts(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
-    let has_footer = state.zoomed && state.view.nodes.len() + 1 < usize::from(inner.height);
+    let has_footer = state.layout.is_zoomed() && state.view.nodes.len() + 1 < usize::from(inner.height);
     matrix.render(Rect { height: inner.height - u16::from(has_footer), ..inner }, buf);
     if has_footer {
         draw_leader_line(&context, inner, buf);
@@ -238,7 +271,7 @@ pub(crate) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
     let follow = format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow));
     let commit = state.view.leader().and_then(|leader| leader.commit);
     let parts = [
-        (state.log != LogScroll::Follow).then_some(follow.as_str()),
+        (state.panels.log.scroll != LogScroll::Follow).then_some(follow.as_str()),
         Some("[ ] committed"),
         // Either of two conflicting entries may survive until the leader commits its version.
         standouts(&state.view)
@@ -396,7 +429,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
     let wide = usize::from(layout::digits(layout::log_end(state)));
     let muted = theme.style(Slot::Muted);
     let items = shown.into_iter().map(Index).map(|index| {
-        let is_marked = state.entry.is_some() && marked == Some(index);
+        let is_marked = state.panels.log.cursor.is_some() && marked == Some(index);
         let (word, term, slot) = match context.leader.map(|leader| cell(leader, None, index)) {
             Some(Cell::Applied(term)) => ("applied", Some(term), Slot::EntryApplied),
             Some(Cell::Committed(term)) => ("committed", Some(term), Slot::EntryCommitted),
@@ -405,9 +438,9 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
             Some(Cell::Missing | Cell::Unknown) | None => ("no leader", None, Slot::Muted),
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
-        let committed_at = state.told.committed_us(index).map(clock).unwrap_or_default();
+        let committed_at = state.entry_history.committed_us(index).map(clock).unwrap_or_default();
         let content = context.leader.and_then(|leader| leader.content_at(index)).map(EntryContent::text);
-        let description = match state.told.command(index).map(|(command, _)| command).or(content) {
+        let description = match state.entry_history.command(index).map(|(command, _)| command).or(content) {
             Some(command) => span(command.to_owned(), theme.style(Slot::Text)),
             None if slot == Slot::EntryApplied => span("internal entry or unknown command", muted),
             None => span(context.glyphs.unknown, muted),
@@ -429,8 +462,8 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
     let context = DrawContext::new(state, theme);
     let muted = theme.style(Slot::Muted);
     let note = [span(format!("{} reports indices, not entries", sanitize(&state.view.engine.name)), muted)];
-    let boxed = layout::areas(state.width, state.height, state).boxed;
-    let frame = PaneFrame { title: "Log", note: &note, focused: state.focus == Pane::Log, boxed };
+    let boxed = state.areas().boxed;
+    let frame = PaneFrame { title: "Log", note: &note, focused: state.layout.focus() == Pane::Log, boxed };
     let inner = draw_frame(state, theme, area, buf, &frame);
     let indices = || state.view.nodes.iter().flat_map(|node| [node.applied, node.commit]).flatten();
     let end = indices().max().unwrap_or_default().0;
@@ -441,7 +474,8 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
         let name = [span(node.id.to_string(), context.role(node, true).1)];
         pen.skip(2).field(&name, layout::name_width(state)).skip(1);
         let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
-        let (applied, commit) = (or_dash(node.applied), or_dash(node.commit));
+        let applied = or_dash(node.applied);
+        let commit = or_dash(node.commit);
         pen.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
         let room = u128::from(pen.left().saturating_sub(1));
         let cells = |index: u64| (u128::from(index - start) * room / u128::from((end - start).max(1))) as usize;

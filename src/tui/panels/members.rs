@@ -159,7 +159,7 @@ impl MembersDraft {
 /// Opens the editor at the selected node.
 pub(crate) fn open(state: &mut State) {
     let rows = MembersDraft::default().rows(&state.view);
-    let cursor = rows.iter().position(|row| row.node == state.selected).unwrap_or(0);
+    let cursor = rows.iter().position(|row| row.node == state.panels.nodes.selected()).unwrap_or(0);
     state.mode = InputMode::Members(MembersDraft { cursor, ..MembersDraft::default() });
 }
 
@@ -206,7 +206,7 @@ pub(crate) fn handle_action(state: &mut State, action: MembersAction, key: Key) 
 /// Opens the command prompt with the command that is equivalent to the draft.
 fn edit_as_command(state: &mut State, operation: Option<&MemberOperation>) {
     let line = match operation {
-        Some(operation) => command::line(state.grammar, &Operation::Members(operation.clone())) + " ",
+        Some(operation) => command::line(state.connection.grammar(), &Operation::Members(operation.clone())) + " ",
         None => "member ".to_owned(),
     };
     prompt::open_with(state, PromptKind::Command, line);
@@ -290,7 +290,9 @@ fn table_row(context: &DrawContext<'_>, row: MemberRow, is_selected: bool) -> Ta
 
 /// Draws the majorities before and after the change, the forecast, and the equivalent command.
 fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf: &mut Buffer) {
-    let (theme, state, members) = (context.theme, context.state, &context.view.members);
+    let theme = context.theme;
+    let state = context.state;
+    let members = &context.view.members;
     let muted = theme.style(Slot::Muted);
     let operation = draft.operation(context.view);
     let plan = operation.clone().ok().flatten().map(|operation| MemberPlan::of(context.view, &operation));
@@ -324,7 +326,7 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     };
     LineWriter::new(buf, area, 4, state).skip(2).put(&text, style);
     if let Ok(Some(operation)) = operation {
-        let line = command::line(state.grammar, &Operation::Members(operation));
+        let line = command::line(state.connection.grammar(), &Operation::Members(operation));
         LineWriter::new(buf, area, 5, state).skip(2).put(&format!("$ {line}"), theme.style(Slot::Input));
     }
 }
@@ -333,7 +335,8 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
 fn voters_line(context: &DrawContext<'_>, word: &'static str, voters: &[NodeId], new: Option<NodeId>) -> Vec<Span> {
     let theme = context.theme;
     let runs = |voter: &&NodeId| new == Some(**voter) || context.view.node(**voter).is_some_and(NodeView::is_running);
-    let (up, majority) = (voters.iter().filter(runs).count(), voters.len() / 2 + 1);
+    let up = voters.iter().filter(runs).count();
+    let majority = voters.len() / 2 + 1;
     let names: Vec<_> = voters.iter().map(ToString::to_string).collect();
     let (has, slot): (_, Slot) = if up >= majority { ("QUORUM", Slot::Ok) } else { ("no quorum", Slot::Bad) };
     let spare = up.saturating_sub(majority);

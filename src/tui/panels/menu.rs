@@ -14,7 +14,6 @@ use crate::tui::action::{self, Action, Binding, BrowseAction, Context, GlobalAct
 use crate::tui::effect::Effect;
 use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
 use crate::tui::filters::matches_filter;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::keymap::KeyMatch;
 use crate::tui::layout;
 use crate::tui::state::State;
@@ -111,7 +110,7 @@ impl Menu {
 
 impl MenuItem {
     fn of_action(state: &State, key: Key, row: &Binding) -> Self {
-        let can = row.need.met(state.capabilities, &state.view.session.mode);
+        let can = row.need.met(state.connection.capabilities(), &state.view.session.mode);
         Self { key, name: row.name, help: row.help, can, choice: MenuChoice::Action(row.action) }
     }
 }
@@ -128,15 +127,18 @@ impl Menu {
     /// Creates a menu of the actions for the selected node.
     #[must_use]
     pub fn of_node(state: &State, at: Option<Position>) -> Self {
-        let node = state.selected;
+        let node = state.panels.nodes.selected();
         let actions = NODE_ACTIONS.into_iter().filter_map(|(key, action)| {
             Some(MenuItem::of_action(state, Key::char(key), action::binding(Action::Browse(action))?))
         });
         let faults = NODE_FAULTS.into_iter().filter_map(|(key, name, value, help)| {
             let receiver = if value == ">" { other_node(state)?.to_string() } else { String::new() };
             let line = format!("{name} {node}{value}{receiver}");
-            let can =
-                action::check_allowed(&state.grammar.parse(&line).ok()?, state.capabilities, &state.view.session.mode);
+            let can = action::check_allowed(
+                &state.connection.grammar().parse(&line).ok()?,
+                state.connection.capabilities(),
+                &state.view.session.mode,
+            );
             Some(MenuItem { key: Key::char(key), name, help, can, choice: MenuChoice::Line(line) })
         });
         Self { title: node.to_string(), items: actions.chain(faults).collect(), filter: None, selected: 0, at }
@@ -177,7 +179,7 @@ fn edits_filter(state: &State, filter: &mut Option<String>, key: Key) -> bool {
 
 /// A click on an item chooses it; a click elsewhere closes the menu.
 pub(crate) fn on_mouse(state: &mut State, menu: Menu, mouse: Mouse) -> Vec<Effect> {
-    let inner = layout::inner(menu.place(layout::areas(state.width, state.height, state).body), true);
+    let inner = layout::inner(menu.place(state.areas().body), true);
     match mouse.action {
         MouseAction::Up => handle_action(state, menu, OverlayAction::Up),
         MouseAction::Down => handle_action(state, menu, OverlayAction::Down),
@@ -218,7 +220,13 @@ fn choose(state: &mut State, item: &MenuItem) -> Vec<Effect> {
 
 /// Returns a default peer for a link fault on the selected node, preferring the leader.
 fn other_node(state: &State) -> Option<NodeId> {
-    state.view.leader().into_iter().chain(&state.view.nodes).map(|node| node.id).find(|id| *id != state.selected)
+    state
+        .view
+        .leader()
+        .into_iter()
+        .chain(&state.view.nodes)
+        .map(|node| node.id)
+        .find(|id| *id != state.panels.nodes.selected())
 }
 
 pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &mut Buffer) {
@@ -228,7 +236,7 @@ pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &
         None => [span("press a key  / searches  Esc closes", theme.style(Slot::Muted))],
     };
     let inner = draw_popup(state, theme, &menu.title, &note, place, buf);
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let names = menu.items.iter().map(|item| width(item.name)).max().unwrap_or(0);
     if menu.shown().next().is_none() {
         LineWriter::new(buf, inner, 0, state).skip(2).put("no matches", theme.style(Slot::Muted));

@@ -53,14 +53,15 @@ fn describe(message: &SentMessage) -> String {
 }
 
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
-    let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
+    let muted = theme.style(Slot::Muted);
+    let text = theme.style(Slot::Text);
     if state.view.is_polled() {
         return vec![vec![span(
             format!("{} does not report individual messages", sanitize(&state.view.engine.name)),
             muted,
         )]];
     }
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let ids: Vec<NodeId> = state.view.nodes.iter().map(|node| node.id).collect();
     let room = usize::from(columns).saturating_sub(TIME_WIDTH + TEXT_WIDTH);
     let step = (room / ids.len().max(1)).clamp(STEP.0, STEP.1);

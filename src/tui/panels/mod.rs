@@ -31,3 +31,42 @@ pub mod search;
 pub mod side;
 pub mod timeline;
 pub mod tour;
+
+use self::comparison::BranchComparison;
+use self::diagnosis::DiagnosisPanel;
+use self::diagram::DiagramPanel;
+use self::events::EventsPanel;
+use self::log::LogPanel;
+use self::nodes::NodesPanel;
+use self::prompt::PromptHistory;
+use self::timeline::TimelinePanel;
+use crate::raft::NodeId;
+
+/// The state that panels keep even while they are closed or hidden.
+#[derive(Clone, Debug)]
+pub struct Panels {
+    pub nodes: NodesPanel,
+    pub log: LogPanel,
+    pub events: EventsPanel,
+    pub diagram: DiagramPanel,
+    pub timeline: TimelinePanel,
+    pub prompt: PromptHistory,
+    pub diagnosis: DiagnosisPanel,
+    /// The result of the last `compare` command.
+    pub comparison: BranchComparison,
+}
+
+impl Panels {
+    fn new(selected: NodeId) -> Self {
+        Self {
+            nodes: NodesPanel::new(selected),
+            log: LogPanel::default(),
+            events: EventsPanel::default(),
+            diagram: DiagramPanel::default(),
+            timeline: TimelinePanel::default(),
+            prompt: PromptHistory::default(),
+            diagnosis: DiagnosisPanel::default(),
+            comparison: BranchComparison::default(),
+        }
+    }
+}

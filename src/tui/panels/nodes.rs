@@ -7,14 +7,14 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
-use super::{events, log};
+use super::log;
 use crate::insight::{self, Presence};
-use crate::model::{Hosting, LinkTraffic, Metrics, NodeView, ReadProbe, RunState, STALE_US};
+use crate::model::{ClusterView, Hosting, LinkTraffic, Metrics, NodeView, ReadProbe, RunState, STALE_US};
 use crate::raft::status::Status;
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::filters::{PINS_MAX, matches_filter};
+use crate::tui::filters::{self, matches_filter};
 use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -35,6 +35,83 @@ const MAIN_COLUMNS: [&str; 6] = ["term", "log", "commit", "apply", "sent", "rece
 /// Columns that stay empty for polled members.
 const STREAMED_ONLY: [&str; 10] =
     ["first", "durable", "sent", "received", "timer", "in-out", "digest", "snapshot", "epoch", "in-memory"];
+
+/// The selection, filter and order of the nodes, which also apply to the log pane.
+#[derive(Clone, Debug)]
+pub struct NodesPanel {
+    selected: NodeId,
+    /// Whether to select the first leader that appears. A selection by the user clears this.
+    selects_leader: bool,
+    filter: String,
+    order: NodeOrder,
+    /// The names of the chosen columns. If empty, as many as fit are shown.
+    columns: Vec<String>,
+    /// The nodes that stay at the top regardless of filtering and scrolling.
+    pins: Vec<NodeId>,
+}
+
+impl NodesPanel {
+    pub fn new(selected: NodeId) -> Self {
+        Self {
+            selected,
+            selects_leader: false,
+            filter: String::new(),
+            order: NodeOrder::Id,
+            columns: Vec::new(),
+            pins: Vec::new(),
+        }
+    }
+
+    pub const fn selected(&self) -> NodeId {
+        self.selected
+    }
+
+    pub fn select(&mut self, selected: NodeId) {
+        self.selected = selected;
+    }
+
+    pub const fn selects_leader(&self) -> bool {
+        self.selects_leader
+    }
+
+    pub fn set_selects_leader(&mut self, selects_leader: bool) {
+        self.selects_leader = selects_leader;
+    }
+
+    pub fn filter(&self) -> &str {
+        &self.filter
+    }
+
+    pub const fn order(&self) -> NodeOrder {
+        self.order
+    }
+
+    pub fn columns(&self) -> &[String] {
+        &self.columns
+    }
+
+    pub fn set_columns(&mut self, columns: Vec<String>) {
+        self.columns = columns;
+    }
+
+    pub const fn filter_mut(&mut self) -> &mut String {
+        &mut self.filter
+    }
+
+    /// Pins or unpins the selected node.
+    pub fn toggle_pin(&mut self) {
+        filters::toggle_pin(&mut self.pins, self.selected, NodeId::eq);
+    }
+
+    /// Copies the filter and order from `other`, and the selection if `view` has that node.
+    pub fn copy_preferences(&mut self, other: &Self, view: &ClusterView) {
+        self.filter.clone_from(&other.filter);
+        self.order = other.order;
+        if view.node(other.selected).is_some() {
+            self.selected = other.selected;
+        }
+    }
+}
 
 /// The order of the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,35 +146,13 @@ impl NodeOrder {
     }
 }
 
-/// Pins what is selected, or unpins it. Among events, with none selected, it unpins all if there
-/// are pins.
-pub fn toggle_pin(state: &mut State) {
-    fn toggle<T>(pins: &mut Vec<T>, new: T, is_same: impl Fn(&T, &T) -> bool) {
-        match pins.iter().position(|pin| is_same(pin, &new)) {
-            Some(at) => drop(pins.remove(at)),
-            None => pins.push(new),
-        }
-        pins.drain(..pins.len().saturating_sub(PINS_MAX));
-    }
-    let newest = events::newest_event(state);
-    let State { pins, events, .. } = state;
-    let selected = events.at.map(|at| at.selected);
-    if state.focus != Pane::Events {
-        toggle(&mut pins.nodes, state.selected, NodeId::eq);
-    } else if selected.is_none() && !pins.events.is_empty() {
-        pins.events.clear();
-    } else if let Some(line) = selected.or(newest).and_then(|serial| events.line(serial)) {
-        toggle(&mut pins.events, line.clone(), |one, other| (one.at_us, &one.text) == (other.at_us, &other.text));
-    }
-}
-
 /// Returns the nodes that match the filter, in display order.
 #[must_use]
 pub fn sorted_nodes(state: &State) -> Vec<&NodeView> {
     let view = &state.view;
     let mut nodes: Vec<_> = view.nodes.iter().filter(|node| shows_node(state, node)).collect();
     let leader = view.leader().map(|leader| leader.id);
-    match state.order {
+    match state.panels.nodes.order {
         NodeOrder::Id => {}
         NodeOrder::TroubleFirst => nodes.sort_by_key(|node| {
             let is_well = insight::presence(view, node) == Presence::Up && !node.is_quarantined();
@@ -105,13 +160,13 @@ pub fn sorted_nodes(state: &State) -> Vec<&NodeView> {
         }),
         NodeOrder::Lag => nodes.sort_by_key(|node| std::cmp::Reverse(view.lag(node))),
     }
-    nodes.sort_by_key(|node| !state.pins.nodes.contains(&node.id));
+    nodes.sort_by_key(|node| !state.panels.nodes.pins.contains(&node.id));
     nodes
 }
 
 fn shows_node(state: &State, node: &NodeView) -> bool {
-    let filter = &state.filters.nodes;
-    if filter.is_empty() || state.pins.nodes.contains(&node.id) {
+    let filter = &state.panels.nodes.filter;
+    if filter.is_empty() || state.panels.nodes.pins.contains(&node.id) {
         return true;
     }
     let role = node.role_name().unwrap_or_default();
@@ -125,8 +180,9 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
 #[must_use]
 pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
     let mut pinned = sorted_nodes(state);
-    let count = pinned.partition_point(|node| state.pins.nodes.contains(&node.id)).min(rows.saturating_sub(2));
-    let (all, rows) = (pinned.split_off(count), rows - count);
+    let count = pinned.partition_point(|node| state.panels.nodes.pins.contains(&node.id)).min(rows.saturating_sub(2));
+    let all = pinned.split_off(count);
+    let rows = rows - count;
     let first = first_row(state, &all, rows);
     let mut shown: Vec<_> = all.iter().copied().skip(first).take(rows).collect();
     let leader = state.view.leader().map(|leader| leader.id);
@@ -138,7 +194,7 @@ pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
     {
         let end = if at < first { 0 } else { last };
         // Put the leader at the opposite end if it would replace the selected node.
-        let end = if shown[end].id == state.selected { last - end } else { end };
+        let end = if shown[end].id == state.panels.nodes.selected { last - end } else { end };
         shown[end] = all[at];
     }
     [pinned, shown].concat()
@@ -147,13 +203,13 @@ pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
 /// Returns the scroll offset that centers the selected node in `rows` rows.
 #[must_use]
 pub fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
-    let place = all.iter().position(|node| node.id == state.selected).unwrap_or(0);
+    let place = all.iter().position(|node| node.id == state.panels.nodes.selected).unwrap_or(0);
     place.saturating_sub(rows / 2).min(all.len().saturating_sub(rows))
 }
 
 pub(crate) fn cycle_order(state: &mut State) {
-    state.order = state.order.next();
-    let name = if state.order == NodeOrder::Id { "by id" } else { state.order.name() };
+    state.panels.nodes.order = state.panels.nodes.order.next();
+    let name = if state.panels.nodes.order == NodeOrder::Id { "by id" } else { state.panels.nodes.order.name() };
     toast(state, Tone::Info, format!("nodes {name}"));
 }
 
@@ -165,7 +221,8 @@ pub(crate) fn select_by_digit(state: &mut State, key: Key) {
     let named = state.view.nodes.get(number as usize - 1).filter(|node| node.label.is_some());
     let id = named.map_or_else(|| NodeId(u64::from(number)), |node| node.id);
     if state.view.node(id).is_some() {
-        (state.selected, state.selects_leader) = (id, false);
+        state.panels.nodes.select(id);
+        state.panels.nodes.set_selects_leader(false);
     } else {
         toast(state, Tone::Warn, format!("there is no {id}: the cluster has {} nodes", state.view.nodes.len()));
     }
@@ -289,10 +346,10 @@ fn polled_columns() -> [Column; 4] {
 /// Selects the columns that fit in `room`, and distributes the spare width among them.
 fn fit_columns(context: &DrawContext<'_>, room: u16, is_joined: bool) -> Vec<Column> {
     let mut all = all_columns(context);
-    let chosen = &context.state.columns;
+    let chosen = &context.state.panels.nodes.columns;
     if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
-    } else if chosen.is_empty() && context.state.is_layout_automatic && context.view.pace.is_slow() {
+    } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
         // Without the diagram, a demo's table also shows what the cards would.
         all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.keep == ALWAYS || column.name == "timer");
     }
@@ -381,7 +438,8 @@ pub(crate) fn timer_spans(context: &DrawContext<'_>, node: &NodeView, columns: u
             // In a joint configuration, show the voter set that is furthest from a majority.
             let voters = context.view.members.weakest(|voter| status.votes.contains(&voter));
             let votes = voters.iter().filter(|voter| status.votes.contains(voter)).count();
-            let (have, needed) = (counted(votes, "vote", "votes"), voters.len() / 2 + 1);
+            let have = counted(votes, "vote", "votes");
+            let needed = voters.len() / 2 + 1;
             let long = if status.role == Role::Candidate {
                 format!("{have}, needs {needed}")
             } else {
@@ -443,13 +501,13 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         return;
     }
     let context = DrawContext::new(state, theme);
-    let areas = layout::areas(state.width, state.height, state);
+    let areas = state.areas();
     let all = sorted_nodes(state);
     let count = all.len();
     let rows = usize::from(layout::inner(area, areas.boxed).height.saturating_sub(1)).max(1);
     let first = first_row(state, &all, rows);
     let muted = theme.style(Slot::Muted);
-    let filter = &state.filters.nodes;
+    let filter = &state.panels.nodes.filter;
     let mut shown = if !filter.is_empty() {
         format!("/{}  {count} of {}", sanitize(filter), state.view.nodes.len())
     } else if rows < count {
@@ -457,11 +515,11 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     } else {
         String::from(if areas.is_joined { "" } else { "1-9 select  Enter details" })
     };
-    if state.order != NodeOrder::Id {
-        shown = format!("{}  {shown}", state.order.name());
+    if state.panels.nodes.order != NodeOrder::Id {
+        shown = format!("{}  {shown}", state.panels.nodes.order.name());
     }
-    if !state.pins.nodes.is_empty() {
-        shown = format!("pinned {}  {shown}", crate::raft::format_node_ids(&state.pins.nodes));
+    if !state.panels.nodes.pins.is_empty() {
+        shown = format!("pinned {}  {shown}", crate::raft::format_node_ids(&state.panels.nodes.pins));
     }
     let mut note = vec![span(shown, muted)];
     let (title, whole) =
@@ -470,7 +528,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         note.extend((!note[0].content.is_empty()).then(|| span("   ", muted)));
         note.extend(log::legend(state, theme, whole.width.saturating_sub(width(title) + spans_width(&note) + 8)));
     }
-    let focused = state.focus == Pane::Nodes || (areas.is_joined && state.focus == Pane::Log);
+    let focused = state.layout.focus() == Pane::Nodes || (areas.is_joined && state.layout.focus() == Pane::Log);
     draw_frame(state, theme, whole, buf, &PaneFrame { title, note: &note, focused, boxed: areas.boxed });
     let inner = areas.inner(area);
 
@@ -490,7 +548,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
         is_right_aligned: column.to_right,
     }));
     let visible = visible_nodes(state, rows);
-    let selected = visible.iter().position(|node| node.id == state.selected);
+    let selected = visible.iter().position(|node| node.id == state.panels.nodes.selected);
     let rows = visible.into_iter().map(|node| table_row(&context, node, &columns, role_width, short)).collect();
     TableView { state, theme, columns: table_columns, header, rows, selected }.render(inner, buf);
 }
@@ -498,7 +556,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Column], role_width: u16, short: bool) -> TableRow {
     let (role, style) = context.role(node, short);
     let role = span(truncate(&role, role_width, context.glyphs).into_owned(), style);
-    let mut cells = label_cells(context, node.id, role, context.state.selected == node.id);
+    let mut cells = label_cells(context, node.id, role, context.state.panels.nodes.selected == node.id);
     // A halted node shows the reason instead of its last numbers, which remain on its detail page.
     if let RunState::Halted { why } = &node.run_state {
         return TableRow { cells, rest: vec![spacer(1), span(sanitize(why), context.theme.style(Slot::Bad))] };

@@ -7,7 +7,6 @@ use super::presentation::active_show;
 use crate::insight;
 use crate::model::{ClusterView, RunState};
 use crate::tui::action::BrowseAction;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
@@ -22,12 +21,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         pen.put(&toast.text, tone_style(theme, toast.tone));
     } else if active_show(state).is_some() {
         // A presentation shows its own text instead of notices.
-    } else if let Some(asked) = state.asked.last().filter(|_| areas.events.is_empty()) {
-        pen.put(&format!("waiting: {} {}", asked.line, Glyphs::of(state.ascii).ellipsis), theme.style(Slot::Info));
+    } else if let Some(asked) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
+        pen.put(&format!("waiting: {} {}", asked.line, state.glyphs().ellipsis), theme.style(Slot::Info));
     } else if areas.verdict.is_empty() {
         let view = &*insight::as_running(&state.view);
         let mut all = health::problems(state, view, theme);
-        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.capabilities.is_own {
+        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.connection.capabilities().is_own {
             let is_first =
                 all.is_empty() && !view.is_polled() && view.past.faults.is_empty() && view.clients.applied == 0;
             all.extend(tip(state, view).map(|tip| status_item(7, vec![span(tip, theme.style(Slot::Info))])));
@@ -47,7 +46,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 
 /// Returns the state of the cluster's other groups, and the engine's warnings.
 fn engine_notices(state: &State) -> Vec<(String, Slot)> {
-    let groups = state.groups.as_ref().map(|groups| {
+    let groups = state.connection.groups().map(|groups| {
         let is_well = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
         let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
         (

@@ -146,7 +146,7 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
         Detail::Safety => (String::from("Safety"), safety::lines(state, theme, text_width)),
         Detail::Entry(index) => (format!("Entry {index}"), entry::lines(state, theme, index, text_width)),
         Detail::Comparison => {
-            (String::from("Since the branch point"), comparison::lines(&state.comparison, theme, text_width))
+            (String::from("Since the branch point"), comparison::lines(&state.panels.comparison, theme, text_width))
         }
         Detail::Faults => (String::from("Faults"), side::fault_lines(state, theme, u16::MAX)),
         Detail::Clients => (String::from("Clients"), clients::lines(state, theme, text_width)),

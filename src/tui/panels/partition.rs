@@ -145,7 +145,8 @@ impl PartitionDraft {
             self.preset.and_then(|preset| Preset::ALL.iter().position(|one| *one == preset)).map_or(0, |at| at + 1);
         let preset = Preset::ALL[next % Preset::ALL.len()];
         let leader = view.leader().map(|leader| leader.id).or_else(|| self.places.first().map(|(id, _)| *id));
-        let (small, count) = ((self.places.len().saturating_sub(1)) / 2, self.places.len());
+        let small = (self.places.len().saturating_sub(1)) / 2;
+        let count = self.places.len();
         let leader_at = self.places.iter().position(|(id, _)| Some(*id) == leader).unwrap_or(0);
         for (at, (id, side)) in self.places.iter_mut().enumerate() {
             let leads = Some(*id) == leader;
@@ -299,7 +300,8 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
 /// Handles the mouse. A click picks a node, and dragging moves the node to the group under the
 /// pointer.
 pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
-    let (body, names) = (layout::areas(state.width, state.height, state).body, layout::name_width(state));
+    let body = state.areas().body;
+    let names = layout::name_width(state);
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
     let editor = EditorLayout::new(draft, body, names);
     match mouse.action {
@@ -312,7 +314,9 @@ pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     let Some(dragged) = draft.dragged else { return Vec::new() };
     draft.cursor = dragged;
     if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.places.get_mut(dragged)) {
-        (place.1, draft.preset, draft.complaint) = (side, None, None);
+        place.1 = side;
+        draft.preset = None;
+        draft.complaint = None;
     }
     Vec::new()
 }
@@ -382,7 +386,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     pen.skip(2);
     if draft.cuts() {
         pen.put(
-            &format!("$ {}", command::line(state.grammar, &Operation::Partition(draft.groups()))),
+            &format!("$ {}", command::line(state.connection.grammar(), &Operation::Partition(draft.groups()))),
             theme.style(Slot::Input),
         );
     }

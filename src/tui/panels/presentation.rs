@@ -16,8 +16,7 @@ use crate::tui::action::{BrowseAction, StageAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
-use crate::tui::glyphs::Glyphs;
-use crate::tui::layout::{self, Areas, split_rows};
+use crate::tui::layout::{Areas, split_rows};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{browse, request, send, toast, warn};
@@ -60,7 +59,7 @@ impl Presentation {
 /// Returns the running presentation, if it is on screen.
 #[must_use]
 pub fn active_show(state: &State) -> Option<&Show> {
-    state.stage.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
+    state.presentation.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
 }
 
 /// Resumes the presentation where it was left.
@@ -68,17 +67,17 @@ pub(crate) fn open(state: &mut State) -> Vec<Effect> {
     if state.view.session.hosting == Hosting::Attached {
         return warn(state, "scenes need their own cluster: run raft-tui --present");
     }
-    let Some(stage) = &mut state.stage else {
+    let Some(stage) = &mut state.presentation else {
         return warn(state, "to show scenes, run raft-tui --present");
     };
     stage.is_active = true;
-    state.picture = true;
+    state.layout.show_diagram(true);
     step(state)
 }
 
 pub(crate) fn handle_action(state: &mut State, action: StageAction, key: Key) -> Vec<Effect> {
     let view = state.view.clone();
-    let Some(stage) = &mut state.stage else { return Vec::new() };
+    let Some(stage) = &mut state.presentation else { return Vec::new() };
     match action {
         StageAction::Next => {
             stage.shows_selection = false;
@@ -110,11 +109,12 @@ pub(crate) fn handle_action(state: &mut State, action: StageAction, key: Key) ->
 
 /// Sends the scene's next operation, if any, and updates the speaker's notes.
 pub(crate) fn step(state: &mut State) -> Vec<Effect> {
-    let (view, grammar) = (state.view.clone(), state.grammar);
-    let Some(stage) = state.stage.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };
+    let view = state.view.clone();
+    let grammar = state.connection.grammar();
+    let Some(stage) = state.presentation.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };
     let was_ready = stage.show.is_ready();
     let next = stage.show.observe(&view, grammar);
-    state.dirty |= next.is_some() || was_ready != stage.show.is_ready();
+    state.display.invalidate_if(next.is_some() || was_ready != stage.show.is_ready());
     let mut effects = Vec::new();
     let notes = stage.show.notes(&view);
     if notes != stage.notes {
@@ -122,7 +122,7 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
         effects.push(Effect::Notes(notes));
     }
     if let Some(operation) = next {
-        stage.show.sent(state.next_id);
+        stage.show.sent(state.requests.next_id());
         effects.extend(send(state, operation));
     }
     effects
@@ -130,12 +130,12 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
 
 /// Passes an answer to the show. Returns whether the show had sent the operation.
 pub(crate) fn on_answer(state: &mut State, id: OperationId, answer: &crate::model::Answer) -> bool {
-    state.stage.as_mut().is_some_and(|stage| stage.show.answered(id, answer, state.grammar))
+    state.presentation.as_mut().is_some_and(|stage| stage.show.answered(id, answer, state.connection.grammar()))
 }
 
 pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let is_tall = area.height >= TALL;
-    let dots = if is_tall { largest_pixels(state) } else { PixelSize::of(state.ascii) };
+    let dots = if is_tall { largest_pixels(state) } else { PixelSize::of(state.display.is_ascii()) };
     let mut below = area;
     let mut take = |rows: u16| {
         let rows = rows.min(below.height);
@@ -155,20 +155,14 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     let lines: Vec<_> = words.into_iter().map(|(line, slot)| vec![spacer(2), span(line, theme.style(slot))]).collect();
     TextView::new(state, &lines).render(place, buf);
     let [diagram_area, log_area] = split_rows(below, [Fill(1), Length(log_rows(state, show, below.height))]);
-    let areas = Areas {
-        picture: diagram_area,
-        log: log_area,
-        nodes: Rect::ZERO,
-        is_joined: false,
-        ..layout::areas(state.width, state.height, state)
-    };
+    let areas = Areas { picture: diagram_area, log: log_area, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
     diagram::draw(state, theme, &areas, buf);
     log::draw(state, theme, &areas, buf);
 }
 
 /// Returns how many of the `left` rows the logs get. The diagram has the others.
 fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
-    let frame = 1 + u16::from(layout::areas(state.width, state.height, state).boxed);
+    let frame = 1 + u16::from(state.areas().boxed);
     let rows = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX).saturating_add(1 + frame);
     let is_about_logs = show.scenes.get(show.scene).is_some_and(|scene| scene.shows_logs);
     if is_about_logs || left.saturating_sub(rows) > MIN_DIAGRAM_HEIGHT {
@@ -180,7 +174,11 @@ fn log_rows(state: &State, show: &Show, left: u16) -> u16 {
 
 /// Returns the largest letters in which a headline fits the width of the screen.
 pub(crate) const fn largest_pixels(state: &State) -> PixelSize {
-    if state.width >= WIDE && !state.ascii { PixelSize::Double } else { PixelSize::of(state.ascii) }
+    if state.display.width() >= WIDE && !state.display.is_ascii() {
+        PixelSize::Double
+    } else {
+        PixelSize::of(state.display.is_ascii())
+    }
 }
 
 fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Buffer) {
@@ -257,8 +255,9 @@ fn guess_text(show: &Show, state: &State) -> Option<String> {
 
 /// Returns the audience's guess, and the right answer if the guess was wrong.
 fn verdict(show: &Show, state: &State) -> Option<(String, Slot)> {
-    let (said, right) = (guess_text(show, state)?, choice(show, state, show.guess.right?)?);
-    let glyphs = Glyphs::of(state.ascii);
+    let said = guess_text(show, state)?;
+    let right = choice(show, state, show.guess.right?)?;
+    let glyphs = state.glyphs();
     Some(if said == right {
         (format!("{} You said {said}.", glyphs.good), Slot::Ok)
     } else {

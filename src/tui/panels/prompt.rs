@@ -107,6 +107,12 @@ pub struct Prompt {
     pub completions: Option<Completions>,
 }
 
+/// The previously submitted lines of each [`PromptKind`], oldest first.
+#[derive(Clone, Debug, Default)]
+pub struct PromptHistory {
+    lines: [Vec<String>; PromptKind::ALL.len()],
+}
+
 /// The completions that Tab cycles through.
 #[derive(Clone, Debug)]
 pub struct Completions {
@@ -161,12 +167,12 @@ pub(crate) fn handle_action(state: &mut State, action: PromptAction) -> Vec<Effe
             Vec::new()
         }
         PromptAction::Older => {
-            recall(prompt, &state.history[prompt.kind.slot()], true);
+            recall(prompt, &state.panels.prompt.lines[prompt.kind.slot()], true);
             apply_filter(state);
             Vec::new()
         }
         PromptAction::Newer => {
-            recall(prompt, &state.history[prompt.kind.slot()], false);
+            recall(prompt, &state.panels.prompt.lines[prompt.kind.slot()], false);
             apply_filter(state);
             Vec::new()
         }
@@ -184,7 +190,7 @@ fn complete(state: &mut State, offered: Option<Completions>, forward: bool) {
     let (typed, rest) = split_at_cursor(&prompt.input);
     let (words, before) = match offered {
         Some(Completions { words, selected }) => (words, Some(selected)),
-        None => (candidates(state.grammar, &state.view, &command_line(prompt.kind, &typed)), None),
+        None => (candidates(state.connection.grammar(), &state.view, &command_line(prompt.kind, &typed)), None),
     };
     let Some(last) = words.len().checked_sub(1) else { return };
     let selected = if forward {
@@ -246,7 +252,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
         // The filter was already applied during typing.
         state.mode = InputMode::Browse;
         if !line.is_empty() {
-            push_history(&mut state.history[kind.slot()], line);
+            push_history(&mut state.panels.prompt.lines[kind.slot()], line);
         }
         return Vec::new();
     }
@@ -262,7 +268,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
-        let chosen = state.attachment.context(name, &state.view);
+        let chosen = state.connection.attachment().context(name, &state.view);
         prompt.error = chosen.as_ref().err().map(|why| sanitize(why));
         return chosen.map(Effect::SwitchContext).into_iter().collect();
     }
@@ -270,11 +276,11 @@ fn accept(state: &mut State) -> Vec<Effect> {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));
         return Vec::new();
     }
-    match state.grammar.parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
+    match state.connection.grammar().parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
         Err(error) => {
             let is_read = kind == PromptKind::Submit
                 && line.contains(' ')
-                && state.grammar.parse(&command_line(PromptKind::Read, &line)).is_ok();
+                && state.connection.grammar().parse(&command_line(PromptKind::Read, &line)).is_ok();
             prompt.error = Some(if is_read {
                 format!("this is a read: press Esc, then {}", state.keymap.key_of(BrowseAction::Read))
             } else {
@@ -283,7 +289,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
             Vec::new()
         }
         Ok(operation) => {
-            push_history(&mut state.history[kind.slot()], line);
+            push_history(&mut state.panels.prompt.lines[kind.slot()], line);
             state.mode = InputMode::Browse;
             request_typed(state, operation)
         }
@@ -306,9 +312,9 @@ pub(crate) fn open_filter(state: &mut State) {
 
 /// Returns the filter of the focused pane.
 const fn focused_filter(state: &mut State) -> &mut String {
-    match state.focus {
-        Pane::Nodes | Pane::Log => &mut state.filters.nodes,
-        Pane::Events => &mut state.filters.events,
+    match state.layout.focus() {
+        Pane::Nodes | Pane::Log => state.panels.nodes.filter_mut(),
+        Pane::Events => state.panels.events.filter_mut(),
     }
 }
 
@@ -323,8 +329,8 @@ fn apply_filter(state: &mut State) {
 
 /// Submits the last command again.
 pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
-    let last = state.history[PromptKind::Submit.slot()].last();
-    match last.map(|line| state.grammar.parse(&command_line(PromptKind::Submit, line))) {
+    let last = state.panels.prompt.lines[PromptKind::Submit.slot()].last();
+    match last.map(|line| state.connection.grammar().parse(&command_line(PromptKind::Submit, line))) {
         Some(Ok(operation)) => request_typed(state, operation),
         Some(Err(error)) => {
             toast(state, Tone::Warn, sanitize(&error.sentence));
@@ -496,9 +502,15 @@ pub(crate) fn draw(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, bu
     let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
     let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone_style(theme, toast.tone)));
     let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
-    let usage = typed.and_then(|prompt| command::usage(state.grammar, prompt.input.value()));
-    let forecast = typed
-        .and_then(|prompt| command::forecast(state.grammar, state.capabilities, &state.view, prompt.input.value()));
+    let usage = typed.and_then(|prompt| command::usage(state.connection.grammar(), prompt.input.value()));
+    let forecast = typed.and_then(|prompt| {
+        command::forecast(
+            state.connection.grammar(),
+            state.connection.capabilities(),
+            &state.view,
+            prompt.input.value(),
+        )
+    });
     if let Some((text, style)) = message.or(toast) {
         clear(theme, above, buf);
         LineWriter::new(buf, above, 0, state).skip(1).put(text, style);
@@ -536,7 +548,7 @@ fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, b
     pen.skip(1).put(&label, theme.style(Slot::Key));
     draw_input(&mut pen, &prompt.input, theme);
     if prompt.input.value().is_empty() {
-        pen.skip(1).put(&prompt.kind.placeholder(state.grammar), theme.style(Slot::Placeholder));
+        pen.skip(1).put(&prompt.kind.placeholder(state.connection.grammar()), theme.style(Slot::Placeholder));
     }
     let hint =
         if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };

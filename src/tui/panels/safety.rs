@@ -38,7 +38,8 @@ pub(crate) fn header_label(safety: &SafetyView) -> (&'static str, Slot) {
 /// Returns the lines of the Safety page for the given width.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let safety = &state.view.safety;
-    let (muted, text) = (theme.style(Slot::Muted), theme.style(Slot::Text));
+    let muted = theme.style(Slot::Muted);
+    let text = theme.style(Slot::Text);
     let has_room = usize::from(columns) >= NAME_WIDTH + VERDICT_WIDTH + 50;
     let mut lines = Vec::new();
     for line in &safety.rules {

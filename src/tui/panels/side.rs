@@ -9,7 +9,6 @@ use super::health::{describe_alarm, describe_fault};
 use crate::model::{Access, Hosting, Operation, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::{split_columns, split_rows};
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -27,7 +26,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    if !state.capabilities.clients.is_yes() && state.view.is_polled() {
+    if !state.connection.capabilities().clients.is_yes() && state.view.is_polled() {
         return draw_lines(state, theme, &title(state, "Cluster"), &fault_lines(state, theme, area.height), area, buf);
     }
     // In a short area, show the load and the faults instead of the client statistics.
@@ -82,7 +81,7 @@ fn load(state: &State, theme: &Theme) -> Vec<Span> {
 
 pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
     let clients = &state.view.clients;
-    let unknown = Glyphs::of(state.ascii).unknown;
+    let unknown = state.glyphs().unknown;
     let muted = theme.style(Slot::Muted);
     let text = theme.style(Slot::Text);
     let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
@@ -108,7 +107,9 @@ pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
 
 /// Lists active faults, stopped nodes and alarms. `with_meaning` adds a description of each fault.
 pub(crate) fn problem_lines(state: &State, theme: &Theme, with_meaning: bool) -> Vec<Vec<Span>> {
-    let (muted, warn, bad) = (theme.style(Slot::Muted), theme.style(Slot::Warn), theme.style(Slot::Bad));
+    let muted = theme.style(Slot::Muted);
+    let warn = theme.style(Slot::Warn);
+    let bad = theme.style(Slot::Bad);
     let mut lines: Vec<Vec<Span>> = Vec::new();
     for fault in &state.view.faults {
         let mut line = vec![span(format!("#{} ", fault.number), muted), span(describe_fault(state, fault), warn)];
@@ -117,7 +118,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_meaning: bool) ->
             line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
         }
         lines.push(line);
-        if let Some((_, what)) = command::usage(state.grammar, &fault.text).filter(|_| with_meaning) {
+        if let Some((_, what)) = command::usage(state.connection.grammar(), &fault.text).filter(|_| with_meaning) {
             // Drop the example that follows the description.
             let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
             lines.push(vec![span(format!("   {what}"), muted)]);
@@ -145,10 +146,10 @@ pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Sp
         lines = problem_lines(state, theme, false);
     }
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
-    if !state.capabilities.clients.is_yes() && state.view.is_polled() {
+    if !state.connection.capabilities().clients.is_yes() && state.view.is_polled() {
         let engine = sanitize(&state.view.engine.name);
         lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
-    } else if lines.is_empty() && (state.capabilities.is_own || !state.view.is_polled()) {
+    } else if lines.is_empty() && (state.connection.capabilities().is_own || !state.view.is_polled()) {
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
             .map(|action| state.keymap.key_of(action));

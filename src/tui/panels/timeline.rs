@@ -53,6 +53,19 @@ const LANES_HEIGHT: u16 = 8;
 /// The maximum height of the faults lane.
 const FAULT_ROWS: u16 = 4;
 
+/// The timeline state that persists while the timeline is closed.
+#[derive(Clone, Debug, Default)]
+pub struct TimelinePanel {
+    /// The number and cluster time of each mark that the user has set.
+    marks: Vec<(u64, i64)>,
+}
+
+impl TimelinePanel {
+    pub fn marks(&self) -> &[(u64, i64)] {
+        &self.marks
+    }
+}
+
 /// The open timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeline {
@@ -80,7 +93,8 @@ impl Timeline {
     /// the cursor in its first quarter.
     #[must_use]
     pub fn window(&self, now_us: u64) -> (i64, i64) {
-        let (span_us, now_us) = (self.span_us(), now_us.cast_signed());
+        let span_us = self.span_us();
+        let now_us = now_us.cast_signed();
         let to_us = self.at_us.map_or(now_us, |at_us| now_us.min(at_us + span_us / 4 * 3));
         (to_us - span_us, to_us)
     }
@@ -131,10 +145,10 @@ fn replay_at_cursor(state: &mut State) -> Vec<Effect> {
 fn mark(state: &mut State) {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
     let at_us = at_us.unwrap_or_else(|| state.view.now_us.cast_signed());
-    if state.marks.len() == MARKS_MAX {
-        state.marks.remove(0);
+    if state.panels.timeline.marks.len() == MARKS_MAX {
+        state.panels.timeline.marks.remove(0);
     }
-    state.marks.push((state.marks.last().map_or(1, |(number, _)| number + 1), at_us));
+    state.panels.timeline.marks.push((state.panels.timeline.marks.last().map_or(1, |(number, _)| number + 1), at_us));
     let when = if at_us < 0 { String::from("before attaching") } else { clock(at_us.cast_unsigned()) };
     toast(state, Tone::Info, format!("marked: {when}"));
 }
@@ -143,9 +157,11 @@ fn mark(state: &mut State) {
 fn show_events(state: &mut State) {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
     state.mode = InputMode::Browse;
-    state.focus = Pane::Events;
+    state.layout.set_focus(Pane::Events);
     let newest = at_us.and_then(|at_us| state.events.lines.iter().rev().find(|line| event_time_us(line) <= at_us));
-    state.shows_all_events |= newest.is_some_and(|line| line.milestone.is_none());
+    if newest.is_some_and(|line| line.milestone.is_none()) {
+        state.panels.events.show_all(true);
+    }
     state.events.at = newest.map(|line| EventCursor { top: line.serial, selected: line.serial });
 }
 
@@ -209,7 +225,7 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     if columns == 0 || room.height == 0 {
         return;
     }
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let lanes = Lanes { state, theme, glyphs, from_us, to_us, columns };
     let cells = lanes.cells();
     let faults = lanes.placed(&lanes.faults(), room.height.saturating_sub(LANES_HEIGHT + 6).clamp(1, FAULT_ROWS));
@@ -272,7 +288,8 @@ impl Lanes<'_> {
             let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
                 let joined = cell.moment.take().map_or_else(|| *moment, |before| before.joined(moment));
-                (cell.term, cell.leader) = (joined.term, joined.leader);
+                cell.term = joined.term;
+                cell.leader = joined.leader;
                 cell.moment = Some(joined);
             }
         }
@@ -281,7 +298,8 @@ impl Lanes<'_> {
 
     /// Fills in the terms and leaders from before this session, using the nodes' journals.
     fn before(&self, cells: &mut [Sample]) {
-        let (mut term, mut leader) = (None, None);
+        let mut term = None;
+        let mut leader = None;
         let mut events = self.state.view.past.before.events.iter().peekable();
         while let Some(event) = events.next() {
             if let ClusterEventKind::Node { node, event } = &event.happened.what {
@@ -299,7 +317,8 @@ impl Lanes<'_> {
             let to_us = events.peek().map_or(0, |next| -next.since_us.cast_signed());
             let Some((first, last)) = self.range(from_us, (to_us - 1).max(from_us)) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
-                (cell.term, cell.leader) = (term, leader);
+                cell.term = term;
+                cell.leader = leader;
             }
         }
     }
@@ -375,7 +394,8 @@ impl Lanes<'_> {
             let Some((first, last)) = self.range(note.from_us, note.to_us.unwrap_or(i64::MAX)) else { continue };
             let long = last - first + 1;
             let text = sanitize(&note.text);
-            let (shown, sign) = (width(&text), self.glyphs.horizontal);
+            let shown = width(&text);
+            let sign = self.glyphs.horizontal;
             let (extent, text) = match long {
                 1 => (String::from("^"), text),
                 _ if shown + 2 <= long => {
@@ -389,7 +409,8 @@ impl Lanes<'_> {
             let begins = if is_before { first - width(&text) } else { first };
             let Some(row) = ends.iter().position(|end| *end <= begins) else { continue };
             ends[row] = begins + width(&extent) + width(&text) + 1;
-            let (extent, text) = ((extent, note.slot), (text, Slot::Muted));
+            let extent = (extent, note.slot);
+            let text = (text, Slot::Muted);
             let parts = if is_before { [text, extent] } else { [extent, text] };
             placed.push(PlacedNote { row: u16::try_from(row).unwrap_or(u16::MAX), begins, parts });
         }
@@ -430,7 +451,7 @@ impl Lanes<'_> {
 
     /// Returns notes for the user's marks and for write outages.
     fn marks(&self) -> Vec<Note> {
-        let marked = self.state.marks.iter().map(|(number, at_us)| Note {
+        let marked = self.state.panels.timeline.marks().iter().map(|(number, at_us)| Note {
             from_us: *at_us,
             to_us: Some(*at_us),
             text: format!("m{number}"),
@@ -469,7 +490,8 @@ impl Lanes<'_> {
 
     /// Draws the cluster's state at the cursor, and the events up to that time, newest first.
     fn moment(&self, at_us: i64, cell: Option<&Sample>, is_now: bool, area: Rect, buf: &mut Buffer) {
-        let (muted, text) = (self.theme.style(Slot::Muted), self.theme.style(Slot::Text));
+        let muted = self.theme.style(Slot::Muted);
+        let text = self.theme.style(Slot::Text);
         let when = match u64::try_from(at_us) {
             Ok(at_us) => clock(at_us),
             Err(_) => format!("{} before attaching", duration(at_us.unsigned_abs())),

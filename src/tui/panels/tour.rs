@@ -12,7 +12,6 @@ use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
-use crate::tui::glyphs::Glyphs;
 use crate::tui::layout::Areas;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -112,9 +111,10 @@ pub(crate) fn confirm(state: &mut State) -> bool {
 
 fn enter(state: &mut State, tour: Option<Tour>) {
     if let Some(leader) = tour.as_ref().and_then(|tour| tour.leader).filter(|_| state.menu.is_none()) {
-        state.selected = leader;
+        state.panels.nodes.select(leader);
     }
-    (state.tour, state.dirty) = (tour, true);
+    state.tour = tour;
+    state.display.invalidate();
 }
 
 /// Goes to the next step if this one is done, and pauses or resumes the clock.
@@ -128,8 +128,8 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
         enter(state, Some(next));
         return if pauses { send(state, Operation::Stop) } else { Vec::new() };
     }
-    let has_acted = state.asked.last().is_some_and(|asked| {
-        asked.id + 1 == state.next_id
+    let has_acted = state.requests.pending().last().is_some_and(|asked| {
+        asked.id + 1 == state.requests.next_id()
             && matches!(
                 (tour.step, &asked.operation),
                 (TourStep::MinorityWrite, Operation::Submit { .. }) | (TourStep::Heal, Operation::Heal)
@@ -156,7 +156,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
     LineWriter::new(buf, inner, last, state).skip(1).put(&instruction, theme.style(Slot::Key));
 
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let (row, x, arrow) = match node {
         Some(node) => {
             let x = card_column(state, areas, node).unwrap_or(0).min(areas.tour.width.saturating_sub(24));
@@ -169,8 +169,14 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 }
 
 fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
-    let seat =
-        state.seats.order(&state.view).iter().position(|node| node.id == id).filter(|_| !areas.picture.is_empty())?;
+    let seat = state
+        .panels
+        .diagram
+        .seats()
+        .order(&state.view)
+        .iter()
+        .position(|node| node.id == id)
+        .filter(|_| !areas.picture.is_empty())?;
     let places = placement::place_nodes(placement::node_area(areas.inner(areas.picture)), state.view.nodes.len());
     places.all().get(seat).map(|card| card.x + card.width / 3)
 }
@@ -183,7 +189,9 @@ fn texts(state: &State, tour: &Tour) -> (String, String, Option<NodeId>) {
         let text = "There is no leader, so no heartbeats arrive. The first node whose timeout expires asks for votes.";
         return (text.into(), String::new(), None);
     };
-    let (id, old, term) = (leader.id, tour.leader.unwrap_or(leader.id), or_dash(leader.term));
+    let id = leader.id;
+    let old = tour.leader.unwrap_or(leader.id);
+    let term = or_dash(leader.term);
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let key = |action| state.keymap.key_of(action);
     let write = |value: &str| format!("Press {}, type SET city {value}, and press Enter.", key(BrowseAction::Submit));

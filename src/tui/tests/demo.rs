@@ -19,7 +19,8 @@ fn without_majority() -> ClusterView {
 #[test]
 fn a_pause_changes_only_the_clock_in_the_header() {
     for view in [views::healthy(5), views::election(), views::partitioned(), without_majority()] {
-        let (running, paused) = (header(view.clone()), header(ClusterView { stopped: true, ..view }));
+        let running = header(view.clone());
+        let paused = header(ClusterView { stopped: true, ..view });
         let (before, _) = paused.split_once("PAUSED").expect("the header shows the pause");
         assert!(running.starts_with(before.trim_end()), "{running}\n{paused}");
     }

@@ -193,7 +193,9 @@ fn one_way_and_two_way_cuts_look_different() {
         screen.keys("gc");
         screen.picture()
     };
-    let (whole, there, back) = (crosses(Vec::new()), crosses(vec![cut(N1, N3)]), crosses(vec![cut(N3, N1)]));
+    let whole = crosses(Vec::new());
+    let there = crosses(vec![cut(N1, N3)]);
+    let back = crosses(vec![cut(N3, N1)]);
     let both = crosses(vec![cut(N1, N3), cut(N3, N1)]);
     assert_eq!(whole.matches('✗').count(), 0, "{whole}");
     for one in [&there, &back, &both] {
@@ -233,9 +235,9 @@ fn idle_cluster_redraws_only_header_most_seconds() {
     let mut screen = Screen::new(120, 40, idle.clone());
     for second in 1..=5 {
         let last = screen.buffer();
-        (screen.state.dirty, screen.state.header_dirty) = (false, false);
+        screen.state.display.mark_drawn();
         screen.view(ClusterView { now_us: second * 1_000_000, ..idle.clone() });
-        assert_eq!((screen.state.header_dirty, screen.state.dirty), (true, second == 5));
+        assert_eq!((screen.state.display.is_header_dirty(), screen.state.display.is_dirty()), (true, second == 5));
         let mut drawn = ratatui::buffer::Buffer::empty(last.area);
         view::draw_header(&screen.state, &screen.theme, &last, &mut drawn);
         assert!(drawn != last && drawn == screen.buffer(), "only the clock has moved");

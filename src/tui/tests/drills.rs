@@ -75,7 +75,7 @@ fn drill_screens_match_snapshots() {
     }
     for (name, screen) in screens(80, 24, &views::healthy(5)) {
         let mut ascii = screen.theme("default", Depth::Mono);
-        ascii.state.ascii = true;
+        ascii.state.display.set_ascii(true);
         assert!(ascii.picture().is_ascii(), "{name}: {}", ascii.picture());
         snapshot(&format!("drills_{name}_80x24_mono_ascii"), &ascii.picture_and_styles());
     }
@@ -126,7 +126,9 @@ fn unsupported_drill_does_not_start() {
 fn attached_drill_requires_arming_and_confirmation() {
     let view = |mode| {
         views::in_session(views::healthy(5), |session| {
-            (session.hosting, session.mode, session.may) = (Hosting::Attached, mode, Access::Chaos);
+            session.hosting = Hosting::Attached;
+            session.mode = mode;
+            session.may = Access::Chaos;
         })
     };
     // These keys start the `isolate-leader` drill.
@@ -181,7 +183,7 @@ fn emergency_stop_works_on_every_screen() {
 #[test]
 fn production_drill_always_requires_cluster_name() {
     let mut screen = Screen::new(120, 40, views::drill());
-    screen.state.attachment.is_production = true;
+    screen.state.connection.attachment_mut().is_production = true;
     screen.keys("Djjjj<enter><enter>");
     assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.picture());
     screen.at(2_000);

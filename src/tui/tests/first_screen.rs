@@ -15,11 +15,14 @@ fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>
     for node in &mut view.nodes {
         let behind = if node.is_leader() { 0 } else { node.id.0 };
         let [log, commit, applied] = [60, 40, 20].map(|base| base * scale - behind);
-        let (sent, received) = (200 + node.id.0, 300 + node.id.0);
+        let sent = 200 + node.id.0;
+        let received = 300 + node.id.0;
         views::change(node, |own| {
             own.status.last = LogPosition::new(log, own.status.last.term.0);
-            (own.status.commit, own.status.applied) = (Index(commit), Index(applied));
-            (own.metrics.messages_out, own.metrics.messages_in) = (sent * scale, received * scale);
+            own.status.commit = Index(commit);
+            own.status.applied = Index(applied);
+            own.metrics.messages_out = sent * scale;
+            own.metrics.messages_in = received * scale;
         });
         let role = if node.is_leader() { "LEADER" } else { "follower" };
         let term = node.term.expect("the node should have a term").0;
@@ -33,7 +36,7 @@ fn cluster(count: u64, pace: Pace, scale: u64) -> (ClusterView, Vec<[String; 7]>
 /// Returns the screen as the dashboard starts it on a terminal of this size.
 fn first_screen(width: u16, height: u16, view: &ClusterView) -> Screen {
     let mut screen = Screen::new(width, height, view.clone());
-    screen.state.is_layout_automatic = true;
+    screen.state.layout.set_automatic(true);
     screen.event(UiEvent::Resize { width, height });
     screen
 }

@@ -5,7 +5,9 @@ use crate::tui::input::InputParser;
 
 /// Parses `pieces` arriving `apart_ms` apart, lets all timeouts expire, and returns the key names.
 fn parse_keys(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
-    let (mut input, mut events, mut now_ms) = (InputParser::default(), Vec::new(), 1_000);
+    let mut input = InputParser::default();
+    let mut events = Vec::new();
+    let mut now_ms = 1_000;
     for piece in pieces {
         now_ms += apart_ms;
         input.read(piece, now_ms, &mut events);

@@ -42,7 +42,8 @@ fn every_default_key_resolves_to_its_action() {
         for name in row.keys {
             let pressed: Vec<Key> =
                 name.split(' ').map(|key| key.parse().expect("the key name should parse")).collect();
-            let (keymap, key) = (Keymap::default(), pressed[pressed.len() - 1]);
+            let keymap = Keymap::default();
+            let key = pressed[pressed.len() - 1];
             if let [prefix, _] = pressed[..] {
                 assert_eq!(keymap.look_up(row.context, prefix), KeyMatch::Prefix, "{name}");
                 let next = keymap.continuations(row.context, prefix);
@@ -295,7 +296,7 @@ fn help_search_runs_selected_action() {
 fn q_goes_back_and_then_quits() {
     let mut screen = console();
     screen.keys("zq");
-    assert!(!screen.state.zoomed && screen.effects.is_empty());
+    assert!(!screen.state.layout.is_zoomed() && screen.effects.is_empty());
     screen.keys("q");
     assert_eq!(screen.effects, [Effect::Quit]);
     let mut screen = console();
@@ -309,23 +310,26 @@ fn q_goes_back_and_then_quits() {
 fn arrows_and_vi_keys_navigate_panes() {
     let mut screen = console();
     screen.keys("jj<down>k");
-    assert_eq!(screen.state.selected, NodeId(3));
+    assert_eq!(screen.state.panels.nodes.selected(), NodeId(3));
     screen.keys("gg");
-    assert_eq!(screen.state.selected, NodeId(1));
+    assert_eq!(screen.state.panels.nodes.selected(), NodeId(1));
     screen.keys("G");
-    assert_eq!(screen.state.selected, NodeId(5));
+    assert_eq!(screen.state.panels.nodes.selected(), NodeId(5));
     screen.keys("<tab>");
-    assert_eq!(screen.state.focus, Pane::Log);
+    assert_eq!(screen.state.layout.focus(), Pane::Log);
     screen.keys("hh");
-    assert_eq!((screen.state.entry, screen.state.log), (Some(Index(129)), LogScroll::Follow));
+    assert_eq!(
+        (screen.state.panels.log.cursor(), screen.state.panels.log.scroll()),
+        (Some(Index(129)), LogScroll::Follow)
+    );
     screen.keys("<pgup>");
     assert!(screen.shows(&["F follow"]), "{}", screen.picture());
     screen.keys("G");
-    assert_eq!(screen.state.log, LogScroll::Follow);
+    assert_eq!(screen.state.panels.log.scroll(), LogScroll::Follow);
     screen.keys("<tab>jj<enter>");
     assert!(screen.shows(&["Event"]) && screen.shows(&["because"]), "{}", screen.picture());
     screen.keys("<esc><shift-tab><shift-tab><shift-tab>");
-    assert_eq!(screen.state.focus, Pane::Events);
+    assert_eq!(screen.state.layout.focus(), Pane::Events);
 }
 
 #[test]
@@ -351,7 +355,7 @@ fn prefix_key_opens_menu_of_continuations() {
     screen.keys("t");
     assert_eq!(screen.effects, [Effect::NextTheme]);
     screen.keys("og");
-    assert!(screen.state.ascii);
+    assert!(screen.state.display.is_ascii());
     assert!(screen.picture().is_ascii(), "{}", screen.picture());
 }
 

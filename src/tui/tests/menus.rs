@@ -101,7 +101,7 @@ fn drill_search_runs_matching_drill() {
 #[test]
 fn a_copied_command_is_quoted_for_the_shell() {
     let mut screen = Screen::new(80, 24, views::attached());
-    screen.state.last_line = Some(String::from("submit SET a>b it's"));
+    screen.state.requests.set_last_line(Some(String::from("submit SET a>b it's")));
     let copied = String::from(r"raft-tui ctl 'submit SET a>b it'\''s'");
     assert_eq!(screen.keys("Y").effects, [Effect::Copy(ClipboardContent::Line(copied))]);
 }
@@ -110,8 +110,8 @@ fn a_copied_command_is_quoted_for_the_shell() {
 fn copied_fault_includes_endpoints_and_duration() {
     let copied = |view| {
         let mut screen = Screen::new(80, 24, view);
-        screen.state.attachment.arguments = vec!["--endpoints".into(), "a:1,b:2".into()];
-        screen.state.last_line = Some(String::from("cut n3>n2"));
+        screen.state.connection.attachment_mut().arguments = vec!["--endpoints".into(), "a:1,b:2".into()];
+        screen.state.requests.set_last_line(Some(String::from("cut n3>n2")));
         let [Effect::Copy(ClipboardContent::Line(line))] = &screen.keys("Y").effects[..] else {
             panic!("nothing was copied")
         };
@@ -125,7 +125,7 @@ fn copied_fault_includes_endpoints_and_duration() {
 #[test]
 fn copied_restart_crashes_node_first() {
     let mut screen = console();
-    screen.state.last_line = Some(String::from("restart n3"));
+    screen.state.requests.set_last_line(Some(String::from("restart n3")));
     let line = r"printf 'crash n3\nrestart n3\n' | raft-tui ctl --script - --endpoints lab:5 --yes";
     assert_eq!(screen.keys("Y").effects, [Effect::Copy(ClipboardContent::Line(line.to_owned()))]);
 }
@@ -134,7 +134,7 @@ fn copied_restart_crashes_node_first() {
 fn header_marks_production_and_faults_page_lists_all() {
     let mut screen = Screen::new(80, 24, views::drill());
     assert!(!screen.shows(&["PROD"]));
-    screen.state.attachment.is_production = true;
+    screen.state.connection.attachment_mut().is_production = true;
     assert!(screen.shows(&["PROD"]), "{}", screen.picture());
     screen.keys("gF");
     assert!(views::drill().faults.iter().all(|fault| screen.shows(&[&format!("#{} {}", fault.number, fault.text)])));

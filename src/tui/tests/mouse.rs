@@ -30,10 +30,10 @@ fn position_of(screen: &Screen, text: &str) -> (u16, u16) {
 fn click_selects_node_and_second_click_opens_it() {
     for picture in [false, true] {
         let mut screen = Screen::new(120, 40, views::healthy(5));
-        screen.state.picture = picture;
+        screen.state.layout.show_diagram(picture);
         let there = position_of(&screen, if picture { "n4 ○" } else { "n4 " });
         mouse(&mut screen, there, MouseAction::Click);
-        assert_eq!(screen.state.selected, NodeId(4), "{}", screen.picture());
+        assert_eq!(screen.state.panels.nodes.selected(), NodeId(4), "{}", screen.picture());
         assert!(matches!(screen.state.mode, InputMode::Browse));
         mouse(&mut screen, there, MouseAction::Click);
         assert!(matches!(screen.state.mode, InputMode::Detail { of: Detail::Node, .. }), "{}", screen.picture());
@@ -77,10 +77,14 @@ fn wheel_scrolls_pane_under_pointer() {
     let areas = layout::areas(120, 40, &screen.state);
     let inside = (areas.events.x + 3, areas.events.y + 2);
     mouse(&mut screen, inside, MouseAction::Down);
-    assert!(screen.state.focus == Pane::Events && screen.state.events.at.is_some());
+    assert!(screen.state.layout.focus() == Pane::Events && screen.state.events.at.is_some());
     let log = (areas.log.x + areas.log_label(&screen.state) + 3, areas.log.y + 3);
     mouse(&mut screen, log, MouseAction::Click);
-    assert!(screen.state.focus == Pane::Log && screen.state.entry.is_some(), "{}", screen.picture());
+    assert!(
+        screen.state.layout.focus() == Pane::Log && screen.state.panels.log.cursor().is_some(),
+        "{}",
+        screen.picture()
+    );
     // Mouse events outside the panes must not panic.
     for at in [(0, 0), (119, 39), (500, 500)] {
         for action in [MouseAction::Click, MouseAction::Up, MouseAction::Down] {
@@ -114,7 +118,7 @@ fn sgr_mouse_reports_are_parsed() {
 fn run_command(screen: &mut Screen, line: &str) {
     screen.keys(&format!(":{line}<enter>"));
     assert_eq!(screen.asked().len(), 1, "{line}");
-    let id = screen.state.next_id - 1;
+    let id = screen.state.requests.next_id() - 1;
     screen.observe(Observation::Answered { id, answer: Answer::Done(String::new()) });
 }
 

@@ -27,10 +27,10 @@ fn sort_key_cycles_through_id_health_and_lag() {
     let mut screen = Screen::new(120, 40, troubled());
     assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
     screen.keys("os");
-    assert_eq!((screen.state.order, ids(&screen)), (NodeOrder::TroubleFirst, vec![3, 5, 1, 2, 4]));
+    assert_eq!((screen.state.panels.nodes.order(), ids(&screen)), (NodeOrder::TroubleFirst, vec![3, 5, 1, 2, 4]));
     assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.picture());
     screen.keys("ggj");
-    assert_eq!(screen.state.selected, NodeId(5), "keys follow the order that is shown");
+    assert_eq!(screen.state.panels.nodes.selected(), NodeId(5), "keys follow the order that is shown");
     screen.keys("os");
     assert_eq!(ids(&screen)[0], 2);
     screen.keys("os");
@@ -41,7 +41,7 @@ fn sort_key_cycles_through_id_health_and_lag() {
 fn leader_row_is_always_visible() {
     let mut screen = Screen::new(80, 24, healthy(25));
     for selected in [1, 2, 3, 4, 12, 24, 25] {
-        screen.state.selected = NodeId(selected);
+        screen.state.panels.nodes.select(NodeId(selected));
         for rows in 2..12 {
             let shown: Vec<_> = visible_nodes(&screen.state, rows).iter().map(|node| node.id.0).collect();
             assert!(shown.contains(&3) && shown.contains(&selected), "{selected} in {rows} rows: {shown:?}");
@@ -58,7 +58,7 @@ fn node_filter_applies_while_typing_and_esc_clears_it() {
     screen.keys("/down");
     assert_eq!(ids(&screen), [5]);
     screen.keys("<enter>j");
-    assert_eq!((ids(&screen), screen.state.selected), (vec![5], NodeId(5)));
+    assert_eq!((ids(&screen), screen.state.panels.nodes.selected()), (vec![5], NodeId(5)));
     assert!(screen.shows(&["Nodes", "/down", "1 of 5"]), "{}", screen.picture());
     screen.keys("<esc>");
     assert_eq!(ids(&screen).len(), 5);
@@ -81,7 +81,7 @@ fn event_navigation_follows_filter() {
     let at = screen.state.events.at.expect("an event should be selected");
     assert!(screen.state.events.line(at.selected).is_some_and(|line| line.text.contains("applies")));
     screen.keys("<esc><esc>");
-    assert_eq!((screen.state.events.lines.len(), screen.state.filters.events.as_str()), (all, ""));
+    assert_eq!((screen.state.events.lines.len(), screen.state.panels.events.filter()), (all, ""));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn wide_header_shows_throughput_chart() {
 fn chosen_columns_appear_in_given_order() {
     let heading = |width: u16, columns: &[&str]| {
         let mut screen = Screen::new(width, 24, crate::support::views::attached());
-        screen.state.columns = columns.iter().map(ToString::to_string).collect();
+        screen.state.panels.nodes.set_columns(columns.iter().map(ToString::to_string).collect());
         let line = screen.picture().lines().nth(3).expect("there is a heading").replace('/', " ");
         line.split_whitespace()
             .skip(2)
@@ -126,7 +126,7 @@ fn pins_stay_on_top_when_scrolling_and_filtering() {
     screen.keys("/n12<enter>");
     assert_eq!(rows(&screen), [7, 12]);
     assert!(screen.shows(&["pinned n7"]), "{}", screen.picture());
-    screen.state.selected = NodeId(7);
+    screen.state.panels.nodes.select(NodeId(7));
     assert_eq!(rows(screen.keys("*")), [12]);
 
     screen.keys("E<tab><tab>*/nothing-has-this<enter>");

@@ -48,8 +48,10 @@ fn long_partition(end: u64) -> ClusterView {
     let mut view = views::partitioned();
     for node in &mut view.nodes[2..] {
         views::change(node, |own| {
-            (own.status.last, own.status.commit) = (LogPosition::new(end, 7), Index(end));
-            (own.status.durable, own.status.applied) = (Index(end), Index(end));
+            own.status.last = LogPosition::new(end, 7);
+            own.status.commit = Index(end);
+            own.status.durable = Index(end);
+            own.status.applied = Index(end);
         });
     }
     view
@@ -81,15 +83,20 @@ fn log_indexes_are_not_truncated() {
 fn next_entry_key_jumps_between_conflicts() {
     let mut screen = Screen::new(120, 40, long_partition(500));
     screen.keys("<tab>e");
-    assert_eq!((screen.state.entry, screen.state.selected), (Some(Index(123)), NodeId(1)), "{}", screen.picture());
+    assert_eq!(
+        (screen.state.panels.log.cursor(), screen.state.panels.nodes.selected()),
+        (Some(Index(123)), NodeId(1)),
+        "{}",
+        screen.picture()
+    );
     screen.keys("e");
-    assert_eq!((screen.state.entry, screen.state.selected), (Some(Index(123)), NodeId(2)));
+    assert_eq!((screen.state.panels.log.cursor(), screen.state.panels.nodes.selected()), (Some(Index(123)), NodeId(2)));
     screen.keys("<enter>");
     assert!(screen.shows(&["Entry 123"]) && screen.shows(&["n1", "in conflict"]), "{}", screen.picture());
     snapshot("entry_in_conflict_120x40", &screen.picture());
     // After scrolling past the conflict, an arrow at the edge points to it.
     screen.keys("<esc>F");
-    screen.state.log = LogScroll::From(Index(300));
+    screen.state.panels.log.set_scroll(LogScroll::From(Index(300)));
     assert!(screen.shows(&["n1", "‹"]), "{}", screen.picture());
     let mut calm = Screen::new(120, 40, views::healthy(3));
     calm.keys("<tab>e");
@@ -101,7 +108,8 @@ fn follower_log_is_capped_at_leaders_report() {
     let mut view = views::healthy(3);
     views::change(&mut view.nodes[0], |own| {
         own.status.last = LogPosition::new(140, 7);
-        (own.status.commit, own.status.applied) = (Index(140), Index(140));
+        own.status.commit = Index(140);
+        own.status.applied = Index(140);
     });
     let leader = view.leader();
     assert_eq!(cell(&view.nodes[0], leader, Index(131)), Cell::Applied(7));
@@ -189,7 +197,7 @@ fn heal_answer_lists_nodes_that_are_still_stopped() {
     assert!(screen.shows(&["? help", "q quit"]), "{}", screen.picture());
     assert!(screen.shows(&["n4", "HALTED", "the disk failed: replace it"]), "{}", screen.picture());
     assert!(!screen.shows(&["no faults"]), "{}", screen.picture());
-    assert_eq!(screen.state.focus, Pane::Nodes);
+    assert_eq!(screen.state.layout.focus(), Pane::Nodes);
 }
 
 type View = fn() -> ClusterView;
@@ -245,7 +253,7 @@ fn entry_page_shows_when_each_node_persisted_it() {
     report(&mut view, 61_000_000, end + 1, end, end);
     report(&mut view, 61_100_000, end + 1, end + 1, end);
     report(&mut view, 61_200_000, end + 1, end + 1, end + 1);
-    screen.state.entry = Some(Index(end + 1));
+    screen.state.panels.log.set_cursor(Some(Index(end + 1)));
     screen.keys("<tab><enter>");
     let picture = screen.picture();
     assert!(screen.shows(&["times", "proposed 01:01.000"]), "{picture}");

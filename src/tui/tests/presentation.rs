@@ -38,7 +38,7 @@ fn healthy_cluster() -> ClusterView {
 
 fn presenting(width: u16, height: u16) -> Screen {
     let mut screen = Screen::new(width, height, healthy_cluster());
-    screen.state.stage = Presentation::begin(scenes(2));
+    screen.state.presentation = Presentation::begin(scenes(2));
     screen.view(healthy_cluster());
     screen.view(healthy_cluster());
     screen.view(ClusterView { version: 2, ..healthy_cluster() });
@@ -49,7 +49,8 @@ fn presenting(width: u16, height: u16) -> Screen {
 fn after_the_crash() -> ClusterView {
     let mut view = ClusterView { version: 9, ..healthy_cluster() };
     for node in &mut view.nodes {
-        (node.leader, node.term) = (Some(NodeId(4)), Some(Term(8)));
+        node.leader = Some(NodeId(4));
+        node.term = Some(Term(8));
         node.role = Some(if node.id == NodeId(4) { Role::Leader } else { Role::Follower });
     }
     view.nodes[2].run_state = RunState::Crashed { at_us: 0 };
@@ -68,7 +69,7 @@ fn advancing_runs_scene_steps_and_scores_guess() {
     assert!(screen.shows(&["You say: n4"]), "{}", screen.picture());
     screen.keys("<pgdn>");
     assert_eq!(screen.asked(), [Operation::Crash(Target::Node(NodeId(3)))]);
-    let id = screen.state.next_id - 1;
+    let id = screen.state.requests.next_id() - 1;
     screen.observe(Observation::Answered { id, answer: Answer::Done("n3 crashed".into()) });
     // A view from before the crash must not complete the step.
     screen.view(ClusterView { version: 3, ..healthy_cluster() });
@@ -128,11 +129,11 @@ fn presentation_draws_at_every_size() {
     let mut screen = presenting(80, 24);
     screen.keys("<pgdn>");
     for ascii in [false, true] {
-        screen.state.ascii = ascii;
+        screen.state.display.set_ascii(ascii);
         for (width, height) in
             (1..=220).step_by(7).flat_map(|width| (1..=70).step_by(3).map(move |height| (width, height)))
         {
-            (screen.state.width, screen.state.height) = (width, height);
+            screen.state.display.resize(width, height);
             assert_eq!(screen.buffer().area.width, width);
             assert!(!ascii || screen.picture().is_ascii(), "{}", screen.picture());
         }
@@ -144,7 +145,7 @@ fn log_scene_shows_all_logs_on_small_screens() {
     let scene = file::parse(&SCENE.replace("[scene]", "[scene]\nlogs = true")).expect("the scene should parse");
     for (width, height) in [(80, 24), (100, 30), (120, 36), (200, 60)] {
         let mut screen = Screen::new(width, height, healthy_cluster());
-        screen.state.stage = Presentation::begin(vec![scene.clone()]);
+        screen.state.presentation = Presentation::begin(vec![scene.clone()]);
         screen.view(healthy_cluster());
         assert!(["n1", "n5"].iter().all(|node| screen.shows(&[node, "[7]"])), "{}", screen.picture());
         assert!(screen.keys("gc").shows(&["press Esc"]), "{}", screen.picture());

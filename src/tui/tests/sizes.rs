@@ -85,7 +85,7 @@ fn drawing_does_not_panic_at_any_size() {
             // A prime stride keeps the rotation from aligning with the sizes.
             turn = (turn + 31) % count;
             let screen = &mut screens[turn];
-            (screen.state.width, screen.state.height) = (width, height);
+            screen.state.display.resize(width, height);
             let _ = screen.buffer();
         }
     }
@@ -126,7 +126,7 @@ fn drawing_does_not_panic_at_layout_breakpoints() {
                 (200, 60),
                 (300, 100),
             ] {
-                (screen.state.width, screen.state.height) = (width, height);
+                screen.state.display.resize(width, height);
                 let _ = screen.buffer();
             }
         }

@@ -59,7 +59,7 @@ fn cursor_moves_marks_and_jumps_to_events() {
     screen.keys("+<left>");
     assert_eq!(timeline(&screen).at_us, Some(289_000_000), "and of a minute");
     screen.keys("m<right>m");
-    assert_eq!(screen.state.marks, [(1, 289_000_000), (2, 290_000_000)]);
+    assert_eq!(screen.state.panels.timeline.marks(), [(1, 289_000_000), (2, 290_000_000)]);
     assert!(screen.shows(&["marks", "m1"]), "{}", screen.picture());
     screen.keys("--<pgup>");
     let (from_us, to_us) = timeline(&screen).window(300_000_000);
@@ -70,7 +70,7 @@ fn cursor_moves_marks_and_jumps_to_events() {
     assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");
     assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.picture());
     screen.keys("<enter>");
-    assert_eq!(screen.state.focus, Pane::Events);
+    assert_eq!(screen.state.layout.focus(), Pane::Events);
     let selected = screen.state.events.at.and_then(|at| screen.state.events.line(at.selected));
     assert!(selected.is_some_and(|line| line.earlier && line.text.contains("starts an election")), "{selected:?}");
     screen.keys("gt<left>F");

@@ -31,31 +31,31 @@ fn fault_event(number: u64, what: &str) -> Observation {
 #[test]
 fn idle_cluster_is_not_redrawn() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
-    screen.state.dirty = false;
+    screen.state.display.mark_drawn();
     let mut later = views::healthy(5);
     later.version += 1;
     later.real_us += 40_000;
     later.now_us += 8_000;
     screen.view(later.clone());
-    assert!(!screen.state.dirty, "nothing that is drawn has changed");
+    assert!(!screen.state.display.is_dirty(), "nothing that is drawn has changed");
     screen.at(400);
-    assert!(!screen.state.dirty);
+    assert!(!screen.state.display.is_dirty());
     screen.at(3_001);
-    assert!(screen.state.dirty, "without new views, the ages on the screen still advance");
-    screen.state.dirty = false;
+    assert!(screen.state.display.is_dirty(), "without new views, the ages on the screen still advance");
+    screen.state.display.mark_drawn();
     views::change(&mut later.nodes[0], |own| own.status.election_elapsed += 1);
     screen.view(later.clone());
-    assert!(screen.state.dirty, "timers trigger a redraw in slow motion");
+    assert!(screen.state.display.is_dirty(), "timers trigger a redraw in slow motion");
 
     later.pace = Pace::REAL;
     screen.view(later.clone());
-    screen.state.dirty = false;
+    screen.state.display.mark_drawn();
     views::change(&mut later.nodes[0], |own| own.status.election_elapsed += 1);
     screen.view(later.clone());
-    assert!(!screen.state.dirty, "timers at real pace wait for the next second");
+    assert!(!screen.state.display.is_dirty(), "timers at real pace wait for the next second");
     views::change(&mut later.nodes[0], |own| own.status.last.index.0 += 1);
     screen.view(later);
-    assert!(screen.state.dirty);
+    assert!(screen.state.display.is_dirty());
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn refusal_is_shown_with_reason() {
     let why = String::from("n1 runs already");
     screen.observe(Observation::Answered { id: 1, answer: Answer::Refused { code: RefusalCode::Invalid, why } });
     assert!(screen.shows(&["restart n1", "refused", "n1 runs already"]), "{}", screen.picture());
-    assert!(screen.state.asked.is_empty());
+    assert!(screen.state.requests.pending().is_empty());
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn pace_steps_range_from_hundredth_to_real_time() {
 #[test]
 fn submit_prompt_uses_state_machines_syntax() {
     let mut screen = Screen::new(80, 24, views::healthy(3));
-    screen.state.grammar = Grammar::new(Ledger::default().commands());
+    screen.state.connection.set_grammar(Grammar::new(Ledger::default().commands()));
     screen.keys("s");
     assert!(screen.shows(&["-30"]), "{}", screen.picture());
     screen.keys("12<enter>");
@@ -201,13 +201,13 @@ fn idle_attached_cluster_redraws_once_per_second() {
         let mut screen = Screen::new(120, 40, view.clone());
         let mut frames = 0;
         for now_ms in (50..=10_000).step_by(50) {
-            screen.state.dirty = false;
+            screen.state.display.mark_drawn();
             screen.at(now_ms);
             if reports {
                 view.now_us += 50_000;
                 screen.view(view.clone());
             }
-            frames += u32::from(screen.state.dirty);
+            frames += u32::from(screen.state.display.is_dirty());
         }
         // Without reports, the first second has no frame, because a report is still expected.
         assert_eq!(frames, if reports { 10 } else { 9 }, "with reports: {reports}");

@@ -118,7 +118,7 @@ fn ascii_mode_draws_only_ascii() {
         for (width, height) in [(80, 24), (120, 40), (200, 60), (50, 12), (20, 3)] {
             for script in ["", "pbb", "<enter>", "?", "sSET k", "<tab><tab>jj", "A", "3c", "q", "M", "2Mr", "gc"] {
                 let mut screen = Screen::new(width, height, view.clone());
-                screen.state.ascii = true;
+                screen.state.display.set_ascii(true);
                 screen.keys(script);
                 let picture = screen.picture();
                 let odd: Vec<char> = picture.chars().filter(|c| !c.is_ascii()).collect();
@@ -127,7 +127,7 @@ fn ascii_mode_draws_only_ascii() {
         }
     }
     let mut screen = Screen::new(80, 24, views::partitioned());
-    screen.state.ascii = true;
+    screen.state.display.set_ascii(true);
     snapshot("partitioned_80x24_ascii", &screen.picture());
 }
 
@@ -224,8 +224,11 @@ fn unknown_values_are_drawn_as_dashes() {
     let mut view = views::election();
     views::change(&mut view.nodes[3], |own| own.metrics.sync.p99_us = None);
     let mut screen = Screen::new(100, 24, view);
-    screen.state.columns =
-        ["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into();
+    screen
+        .state
+        .panels
+        .nodes
+        .set_columns(["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into());
     let picture = screen.picture();
     let row = picture.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
     assert!(row.trim_end().ends_with('–'), "its sync time: {row}");

@@ -214,7 +214,9 @@ impl Reader<'_> {
         let mut style = SlotStyle::default();
         let mut is_renewed = false;
         let (mut fg, mut bg) = (None, None);
-        let (mut ansi, mut ansi_bg, mut c256) = (None, None, None);
+        let mut ansi = None;
+        let mut ansi_bg = None;
+        let mut c256 = None;
         for (key, value) in self.table(value)? {
             let span = key.span();
             match key.get_ref().as_ref() {

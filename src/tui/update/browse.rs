@@ -7,7 +7,6 @@ use crate::tui::action::BrowseAction;
 use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::elements::{Detail, Pane, Tone};
 use crate::tui::event::Key;
-use crate::tui::filters::Filters;
 use crate::tui::panels::log::{self, LogScroll};
 use crate::tui::panels::menu::Menu;
 use crate::tui::panels::prompt::{self, PromptKind};
@@ -17,7 +16,7 @@ use crate::tui::panels::{
 };
 use crate::tui::seek::Seek;
 use crate::tui::state::{InputMode, State};
-use crate::tui::{command, layout, replay};
+use crate::tui::{command, replay};
 
 pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -> Vec<Effect> {
     match action {
@@ -32,9 +31,9 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::PreviousPane => next_pane(state, Pane::ALL.len() - 1),
         BrowseAction::Digit => nodes::select_by_digit(state, key),
         BrowseAction::Open if tour::confirm(state) => {}
-        BrowseAction::AllEvents => (state.shows_all_events, state.events.at) = (!state.shows_all_events, None),
+        BrowseAction::AllEvents => events::toggle_all(state),
         BrowseAction::Open => open(state),
-        BrowseAction::Zoom => state.zoomed = !state.zoomed,
+        BrowseAction::Zoom => state.layout.set_zoomed(!state.layout.is_zoomed()),
         BrowseAction::NextEntry => log::select_next_problem(state),
         BrowseAction::Follow => follow(state),
         BrowseAction::Back => back(state),
@@ -55,14 +54,19 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Clients => open_page(state, Detail::Clients),
         BrowseAction::Messages => open_page(state, Detail::Messages),
         BrowseAction::Command => prompt::open(state, PromptKind::Command),
-        BrowseAction::Menu => (state.menu, state.toast) = (Some(Menu::of_node(state, None)), None),
-        BrowseAction::Crash => return request(state, Operation::Crash(Target::Node(state.selected))),
-        BrowseAction::Restart => return request(state, Operation::Restart(Target::Node(state.selected))),
+        BrowseAction::Menu => {
+            state.menu = Some(Menu::of_node(state, None));
+            state.toast = None;
+        }
+        BrowseAction::Crash => return request(state, Operation::Crash(Target::Node(state.panels.nodes.selected()))),
+        BrowseAction::Restart => {
+            return request(state, Operation::Restart(Target::Node(state.panels.nodes.selected())));
+        }
         BrowseAction::Pause => return pause(state),
         BrowseAction::Arm => dialog::open_arm(state),
         BrowseAction::Isolate => return isolate(state),
         BrowseAction::Step => return simulate(state, SimulationOperation::Step),
-        BrowseAction::Campaign => return simulate(state, SimulationOperation::Campaign(state.selected)),
+        BrowseAction::Campaign => return simulate(state, SimulationOperation::Campaign(state.panels.nodes.selected())),
         BrowseAction::Partition => partition::open(state),
         BrowseAction::Heal => return request(state, Operation::Heal),
         BrowseAction::Undo => return undo(state),
@@ -84,11 +88,12 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
             return selected_page(state).map(|of| Effect::Copy(ClipboardContent::Page(of))).into_iter().collect();
         }
         BrowseAction::CopyCommand => return copy_command(state),
-        BrowseAction::Pin => nodes::toggle_pin(state),
+        BrowseAction::Pin if state.layout.focus() == Pane::Events => events::toggle_pin(state),
+        BrowseAction::Pin => state.panels.nodes.toggle_pin(),
         BrowseAction::Order => nodes::cycle_order(state),
         BrowseAction::Theme => return vec![Effect::NextTheme],
-        BrowseAction::Glyphs => state.ascii = !state.ascii,
-        BrowseAction::Motion => state.motion = !state.motion,
+        BrowseAction::Glyphs => state.display.set_ascii(!state.display.is_ascii()),
+        BrowseAction::Motion => state.display.set_animated(!state.display.is_animated()),
         BrowseAction::Quit => return quit(state),
     }
     Vec::new()
@@ -105,7 +110,8 @@ fn open_page(state: &mut State, of: Detail) {
 
 /// Leaves the zoom or the history if either is active, and quits otherwise.
 fn quit(state: &mut State) -> Vec<Effect> {
-    if std::mem::take(&mut state.zoomed) {
+    if state.layout.is_zoomed() {
+        state.layout.set_zoomed(false);
         return Vec::new();
     }
     if state.replay.as_ref().is_some_and(|position| position.is_live) {
@@ -120,10 +126,14 @@ fn simulate(state: &mut State, operation: SimulationOperation) -> Vec<Effect> {
 
 /// Copies the last operation as a shell command.
 fn copy_command(state: &mut State) -> Vec<Effect> {
-    let Some(line) = &state.last_line else {
+    let Some(line) = state.requests.last_line() else {
         return warn(state, "nothing to copy: you have not changed anything yet");
     };
-    let line = state.attachment.shell_command(&state.view, line, state.grammar.parse(line).ok().as_ref());
+    let line = state.connection.attachment().shell_command(
+        &state.view,
+        line,
+        state.connection.grammar().parse(line).ok().as_ref(),
+    );
     vec![Effect::Copy(ClipboardContent::Line(line))]
 }
 
@@ -136,7 +146,7 @@ fn open(state: &mut State) {
 
 /// Returns the detail page for the selection in the focused pane.
 fn selected_page(state: &State) -> Option<Detail> {
-    match (state.focus, state.events.at) {
+    match (state.layout.focus(), state.events.at) {
         (Pane::Events, Some(at)) => Some(Detail::Event(at.selected)),
         (Pane::Events, None) => events::newest_event(state).map(Detail::Event),
         (Pane::Log, _) => log::selected_entry(state).map(Detail::Entry),
@@ -146,8 +156,7 @@ fn selected_page(state: &State) -> Option<Detail> {
 
 /// Undoes the newest active fault that this console injected.
 fn undo(state: &mut State) -> Vec<Effect> {
-    let view = state.view.clone();
-    let Some(step) = state.undo.pop(&view) else {
+    let Some(step) = state.requests.pop_undo(&state.view) else {
         return warn(state, "nothing to undo: you have no active faults");
     };
     // Effects are performed from the last to the first.
@@ -155,13 +164,13 @@ fn undo(state: &mut State) -> Vec<Effect> {
 }
 
 fn transfer(state: &mut State) -> Vec<Effect> {
-    let leads = state.view.leader().is_some_and(|leader| leader.id == state.selected);
-    request(state, Operation::Transfer((!leads).then_some(state.selected)))
+    let leads = state.view.leader().is_some_and(|leader| leader.id == state.panels.nodes.selected());
+    request(state, Operation::Transfer((!leads).then_some(state.panels.nodes.selected())))
 }
 
 /// Pauses the selected node, or resumes it if it is paused.
 fn pause(state: &mut State) -> Vec<Effect> {
-    let node = state.selected;
+    let node = state.panels.nodes.selected();
     match state.selected_node().map(|node| &node.run_state) {
         Some(RunState::Paused) => request(state, Operation::Unpause(Target::Node(node))),
         // An unreachable node may or may not be paused, so the user must choose the operation.
@@ -186,20 +195,24 @@ fn back(state: &mut State) {
     if state.toast.take().is_some() | state.tour.take().is_some() {
         return;
     }
-    if state.zoomed {
-        state.zoomed = false;
-    } else if state.filters != Filters::default() {
-        state.filters = Filters::default();
-    } else if state.events.at.is_some() || state.log != LogScroll::Follow || state.entry.is_some() {
+    if state.layout.is_zoomed() {
+        state.layout.set_zoomed(false);
+    } else if !state.panels.nodes.filter().is_empty() || !state.panels.events.filter().is_empty() {
+        state.panels.nodes.filter_mut().clear();
+        state.panels.events.filter_mut().clear();
+    } else if state.events.at.is_some()
+        || state.panels.log.scroll() != LogScroll::Follow
+        || state.panels.log.cursor().is_some()
+    {
         follow(state);
     } else {
-        state.focus = Pane::Nodes;
+        state.layout.set_focus(Pane::Nodes);
     }
 }
 
 /// Isolates the selected node, or reconnects it if it is isolated.
 fn isolate(state: &mut State) -> Vec<Effect> {
-    let node = state.selected;
+    let node = state.panels.nodes.selected();
     let cut = |from, to| state.view.is_cut(from, to);
     let others: Vec<NodeId> = state.view.nodes.iter().map(|other| other.id).filter(|id| *id != node).collect();
     let alone = !others.is_empty() && others.iter().all(|other| cut(node, *other) && cut(*other, node));
@@ -210,7 +223,7 @@ fn isolate(state: &mut State) -> Vec<Effect> {
 /// Changes the pace by one step from the last requested pace, so that two quick presses make two
 /// steps.
 fn change_pace(state: &mut State, faster: bool) -> Vec<Effect> {
-    let asked = state.asked.iter().rev().find_map(|asked| pace_of(&asked.operation));
+    let asked = state.requests.pending().iter().rev().find_map(|asked| pace_of(&asked.operation));
     if let Some(pace) = command::next_pace(asked.unwrap_or(state.view.pace), faster) {
         return request(state, Operation::Pace(pace));
     }
@@ -224,20 +237,22 @@ fn pace_of(operation: &Operation) -> Option<Pace> {
 }
 
 fn next_pane(state: &mut State, by: usize) {
-    let here = Pane::ALL.iter().position(|pane| *pane == state.focus).unwrap_or(0);
-    state.focus = Pane::ALL[(here + by) % Pane::ALL.len()];
+    let here = Pane::ALL.iter().position(|pane| *pane == state.layout.focus()).unwrap_or(0);
+    state.layout.set_focus(Pane::ALL[(here + by) % Pane::ALL.len()]);
 }
 
 fn move_vertically(state: &mut State, by: i64) {
-    match state.focus {
+    match state.layout.focus() {
         Pane::Nodes | Pane::Log => {
             let nodes = nodes::sorted_nodes(state);
             let last = nodes.len().saturating_sub(1);
-            let here = nodes.iter().position(|node| node.id == state.selected);
+            let here = nodes.iter().position(|node| node.id == state.panels.nodes.selected());
             // If the filter hides the selected node, select the first visible one.
             let place = here.map_or(0, |here| here.saturating_add_signed(by as isize).min(last));
             let id = nodes.get(place).map(|node| node.id);
-            state.selected = id.unwrap_or(state.selected);
+            if let Some(id) = id {
+                state.panels.nodes.select(id);
+            }
         }
         Pane::Events => events::move_selection(state, by),
     }
@@ -245,12 +260,12 @@ fn move_vertically(state: &mut State, by: i64) {
 
 /// Moves the log cursor if the log pane has the focus, and scrolls the log otherwise.
 fn move_horizontally(state: &mut State, by: i64) {
-    if state.focus == Pane::Log { log::move_cursor(state, by) } else { log::scroll(state, by) }
+    if state.layout.focus() == Pane::Log { log::move_cursor(state, by) } else { log::scroll(state, by) }
 }
 
 fn move_by_page(state: &mut State, by: i64) {
-    let areas = layout::areas(state.width, state.height, state);
-    match state.focus {
+    let areas = state.areas();
+    match state.layout.focus() {
         Pane::Nodes => move_vertically(state, by * i64::from(areas.node_rows().max(1))),
         Pane::Log => log::move_cursor(state, by * i64::from(log::visible_indexes(state).len().max(2) as u16 - 1)),
         Pane::Events => events::move_selection(state, by * i64::from(areas.event_rows().max(2) - 1)),
@@ -258,11 +273,13 @@ fn move_by_page(state: &mut State, by: i64) {
 }
 
 fn jump_to_edge(state: &mut State, first: bool) {
-    match state.focus {
+    match state.layout.focus() {
         Pane::Nodes => {
             let nodes = nodes::sorted_nodes(state);
             let id = if first { nodes.first() } else { nodes.last() }.map(|node| node.id);
-            state.selected = id.unwrap_or(state.selected);
+            if let Some(id) = id {
+                state.panels.nodes.select(id);
+            }
         }
         Pane::Log => log::jump_to_edge(state, first),
         Pane::Events if first => state.events.at = None,

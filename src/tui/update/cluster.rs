@@ -16,7 +16,7 @@ use crate::tui::effect::Effect;
 use crate::tui::elements::{Detail, Tone};
 use crate::tui::event_log::{EventLine, Routine};
 use crate::tui::panels::{dialog, presentation};
-use crate::tui::requests::{PendingOperation, UndoStep};
+use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
 use crate::tui::widgets::text::sanitize;
 use crate::tui::{changes, command, milestones};
@@ -29,31 +29,32 @@ const IDLE_REDRAW_INTERVAL_US: u64 = 5_000_000;
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
     // Redraw for timers and counters only in slow motion, where the user can follow them.
-    state.dirty |= !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes);
+    state.display.invalidate_if(!changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes));
     let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
     if passes(1_000_000) {
         let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
-        state.header_dirty = true;
-        state.dirty |= !is_idle || passes(IDLE_REDRAW_INTERVAL_US);
+        state.display.invalidate_header();
+        state.display.invalidate_if(!is_idle || passes(IDLE_REDRAW_INTERVAL_US));
     }
-    if view.node(state.selected).is_none()
+    if view.node(state.panels.nodes.selected()).is_none()
         && let Some(first) = view.nodes.first()
     {
         // Close the menu of the removed node, so that it cannot act on another node.
-        (state.selected, state.menu) = (first.id, None);
+        state.panels.nodes.select(first.id);
+        state.menu = None;
     }
-    if let Some(leader) = view.leader().filter(|_| state.selects_leader && state.menu.is_none()) {
-        (state.selected, state.selects_leader, state.dirty) = (leader.id, false, true);
+    if let Some(leader) = view.leader().filter(|_| state.panels.nodes.selects_leader() && state.menu.is_none()) {
+        state.panels.nodes.select(leader.id);
+        state.panels.nodes.set_selects_leader(false);
+        state.display.invalidate();
     }
-    state.seats.observe(&view);
-    state.view_at_ms = state.now_ms;
-    state.told.reported(&view);
+    state.panels.diagram.observe(&view, state.layout.shows_diagram());
+    state.clock.record_view();
+    state.entry_history.reported(&view);
     state.view = view;
-    if state.picture {
-        state.flights.observe(&state.view);
-    }
     dialog::refresh_forecast(state);
-    let (known, told) = (&state.events.before, &state.view.past.before);
+    let known = &state.events.before;
+    let told = &state.view.past.before;
     if !Arc::ptr_eq(known, told) && known != told {
         load_journal_events(state);
     }
@@ -72,7 +73,7 @@ fn load_journal_events(state: &mut State) {
     if let InputMode::Detail { of: Detail::Event(serial), .. } = &mut state.mode {
         *serial = serial.saturating_add_signed(moved);
     }
-    state.dirty = true;
+    state.display.invalidate();
 }
 
 /// Applies a cluster event or the answer to an operation.
@@ -80,33 +81,28 @@ pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec
     match observation {
         Observation::Event(happened) => on_event(state, &happened),
         // The event loop has already switched to the new branch's history.
-        Observation::Branch { .. } => state.dirty = true,
+        Observation::Branch { .. } => state.display.invalidate(),
         Observation::Answered { id, answer } => return on_answer(state, id, &answer),
     }
     Vec::new()
 }
 
 fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect> {
-    let Some(place) = state.asked.iter().position(|asked| asked.id == id) else { return Vec::new() };
-    let mut asked = state.asked.remove(place);
-    state.dirty = true;
-    state.calls.end(id, answer, state.view.now_us);
+    let Some(asked) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
+    state.display.invalidate();
     let is_of_scene = presentation::on_answer(state, id, answer);
-    if answer.is_good() && !asked.undo.is_empty() {
-        state.undo.push(UndoStep { line: asked.line.clone(), operations: std::mem::take(&mut asked.undo) });
-    }
-    if state.leaving.take_if(|leaving| *leaving == id).is_some() && answer.is_good() {
+    if state.requests.quits_after(id) && answer.is_good() {
         return vec![Effect::Quit];
     }
-    let (mut sentence, tone) = command::answer(state.grammar, answer);
+    let (mut sentence, tone) = command::answer(state.connection.grammar(), answer);
     if matches!(asked.operation, Operation::Heal) && answer.is_good() {
         sentence += &command::stopped_nodes_suffix(&state.view);
     }
     // The view's clock can lag behind events, so date the answer no earlier than the last event.
     let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
     let at_us = state.view.now_us.max(latest);
-    let (text, is_milestone) =
-        (format!("$ {}: {sentence}", asked.line), !milestones::is_echo(&asked.operation, answer));
+    let text = format!("$ {}: {sentence}", asked.line);
+    let is_milestone = !milestones::is_echo(&asked.operation, answer);
     let line = masked(state, &asked, &text);
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
@@ -127,7 +123,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
 fn masked(state: &State, asked: &PendingOperation, text: &str) -> String {
     let has_values = matches!(asked.operation, Operation::Submit { .. } | Operation::Read { .. });
     if has_values && state.view.session.values_masked {
-        return format!("$ {}", state.grammar.commands().mask_values(&asked.line));
+        return format!("$ {}", state.connection.grammar().commands().mask_values(&asked.line));
     }
     text.to_owned()
 }
@@ -137,13 +133,13 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
     match &happened.what {
         ClusterEventKind::Node { node, event } => {
             if let EventKind::Committed { index } = event.kind {
-                state.told.committed(index, happened.at_us);
+                state.entry_history.committed(index, happened.at_us);
             } else if let EventKind::Truncated { from, to } = event.kind {
-                dropped = state.told.discarded(*node, &(from..=to), event.term);
+                dropped = state.entry_history.discarded(*node, &(from..=to), event.term);
             }
         }
         ClusterEventKind::Applied { index, command, .. } => {
-            state.told.applied(*index, happened.at_us, sanitize(command));
+            state.entry_history.applied(*index, happened.at_us, sanitize(command));
         }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -156,7 +152,7 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
     }
     let returned = match &happened.what {
         ClusterEventKind::RunState { node, run_state } => {
-            let before = state.run_states.insert(*node, run_state.clone());
+            let before = state.connection.replace_run_state(*node, run_state.clone());
             before.and_then(|before| narrate::returned(*node, &before, run_state))
         }
         ClusterEventKind::Node { .. }
@@ -177,7 +173,7 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
         state.view.unix_us_at(happened.at_us),
         dropped.as_deref(),
     ));
-    state.dirty = true;
+    state.display.invalidate();
 }
 
 fn event_line(

@@ -18,10 +18,9 @@ use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
 use super::panels::presentation::{self, active_show};
 use super::panels::{groups, help, members, page, partition, prompt, search, timeline, tour};
-use super::requests::PendingOperation;
 use super::state::{InputMode, State};
 use super::{command, layout, replay};
-use crate::model::{Can, Operation, Pace, Request, SimulationOperation, Topic, impact};
+use crate::model::{Can, Operation, Pace, SimulationOperation, Topic};
 
 /// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
@@ -34,15 +33,17 @@ const PASTE_TAIL_MS: u64 = 50;
 pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
     match event {
         UiEvent::Key(key) => {
-            let before = state.selected;
+            let before = state.panels.nodes.selected();
             let effects = on_key(state, key);
-            state.selects_leader &= state.selected == before;
+            if state.panels.nodes.selected() != before {
+                state.panels.nodes.set_selects_leader(false);
+            }
             search::end_with_page(state);
             // Effects are performed from the last to the first.
             tour::step(state).into_iter().chain(effects).collect()
         }
         UiEvent::Mouse(mouse) => {
-            state.selects_leader = false;
+            state.panels.nodes.set_selects_leader(false);
             mouse::handle_mouse(state, mouse)
         }
         UiEvent::Paste(text) => {
@@ -50,9 +51,8 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             Vec::new()
         }
         UiEvent::Resize { width, height } => {
-            (state.width, state.height) = (width, height);
+            state.display.resize(width, height);
             layout::apply_automatic(state);
-            state.dirty = true;
             Vec::new()
         }
         UiEvent::Tick { now_ms } => {
@@ -77,14 +77,13 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         }
         UiEvent::ThemeChanged { name } => {
             toast(state, Tone::Info, format!("theme {name}"));
-            state.theme = name;
             Vec::new()
         }
         // The event loop handles terminal replies, because they only affect how frames are drawn.
         UiEvent::Terminal(_) => Vec::new(),
         UiEvent::ClusterGone => {
-            state.gone = true;
-            state.dirty = true;
+            state.connection.close();
+            state.display.invalidate();
             Vec::new()
         }
     }
@@ -109,7 +108,7 @@ pub fn key_context(mode: &InputMode) -> Context {
 fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     let context = key_context(&state.mode);
     let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_) | InputMode::Groups(_));
-    if !typing && state.pasted_at_ms.is_some_and(|at| state.now_ms < at + PASTE_TAIL_MS) {
+    if !typing && state.clock.pasted_at_ms().is_some_and(|at| state.clock.now_ms() < at + PASTE_TAIL_MS) {
         return Vec::new();
     }
     // The emergency stop always works, even in a dialog that has just opened.
@@ -118,13 +117,14 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     if found == KeyMatch::Action(Action::Global(GlobalAction::StopAll))
         || (has_no_text && found == KeyMatch::Nothing && state.keymap.means(key, BrowseAction::StopAll))
     {
-        (state.menu, state.dirty) = (None, true);
+        state.menu = None;
+        state.display.invalidate();
         return stop_all(state);
     }
     if dialog::ignores_input(state) {
         return Vec::new();
     }
-    state.dirty = true;
+    state.display.invalidate();
     if let Some(menu) = state.menu.take() {
         return menu::on_key(state, menu, key);
     }
@@ -142,7 +142,8 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     match found {
         KeyMatch::Action(action) => perform(state, action, key),
         KeyMatch::Prefix => {
-            (state.menu, state.toast) = (Some(Menu::of_prefix(state, context, key)), None);
+            state.menu = Some(Menu::of_prefix(state, context, key));
+            state.toast = None;
             Vec::new()
         }
         KeyMatch::Nothing => {
@@ -175,7 +176,7 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
-    if let Can::No(why) = need.met(state.capabilities, &state.view.session.mode) {
+    if let Can::No(why) = need.met(state.connection.capabilities(), &state.view.session.mode) {
         toast(state, Tone::Warn, format!("{key}: {why}"));
         return Vec::new();
     }
@@ -217,8 +218,8 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
 }
 
 fn on_paste(state: &mut State, text: &str) {
-    state.dirty = true;
-    state.pasted_at_ms = Some(state.now_ms);
+    state.display.invalidate();
+    state.clock.record_paste();
     match &mut state.mode {
         InputMode::Prompt(_) => prompt::paste(state, text),
         InputMode::Dialog(_) => dialog::paste(state, text),
@@ -241,30 +242,30 @@ fn on_tick(state: &mut State, now_ms: u64) {
     // because the cluster's clock then triggers the redraw.
     let has_clock = (state.view.pace == Pace::REAL || state.view.pace.is_slow())
         && !state.view.stopped
-        && now_ms < state.view_at_ms + MAX_VIEW_INTERVAL_MS;
-    if now_ms / 1000 != state.now_ms / 1000 && !has_clock {
-        state.dirty = true;
+        && now_ms < state.clock.view_at_ms() + MAX_VIEW_INTERVAL_MS;
+    if now_ms / 1000 != state.clock.now_ms() / 1000 && !has_clock {
+        state.display.invalidate();
     }
     if state.shows_flights() && state.replay.is_none() {
-        state.dirty |= state.is_moving();
-        state.flights.advance(now_ms.saturating_sub(state.now_ms));
+        state.display.invalidate_if(state.is_moving());
+        state.panels.diagram.advance(now_ms.saturating_sub(state.clock.now_ms()));
     }
-    state.now_ms = now_ms;
+    state.clock.advance_to(now_ms);
     if state.toast.as_ref().is_some_and(|toast| toast.until_ms <= now_ms) {
         state.toast = None;
-        state.dirty = true;
+        state.display.invalidate();
     }
 }
 
 /// Shows a short message.
 pub fn toast(state: &mut State, tone: Tone, text: String) {
-    state.toast = Some(Toast { text, tone, until_ms: state.now_ms + TOAST_MS });
-    state.dirty = true;
+    state.toast = Some(Toast { text, tone, until_ms: state.clock.now_ms() + TOAST_MS });
+    state.display.invalidate();
 }
 
 /// Resumes a simulated cluster from an earlier time.
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
-    match state.capabilities.simulation {
+    match state.connection.capabilities().simulation {
         Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
         Can::No(why) => warn(state, why),
     }
@@ -296,19 +297,9 @@ pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     if state.replay.is_some() {
         return replay::refuse(state);
     }
-    let id = state.next_id;
-    state.next_id += 1;
-    let line = command::line(state.grammar, &operation);
-    state.calls.begin(id, &operation, &line, state.view.now_us);
-    state.last_line = Some(line.clone());
-    let undo = if impact::is_fault(&operation) {
-        impact::undo_alone(&impact::resolve(&state.view, operation.clone()))
-    } else {
-        Vec::new()
-    };
-    state.asked.push(PendingOperation { id, line, operation: operation.clone(), undo });
-    state.dirty = true;
-    vec![Effect::Ask(Request::new(id, operation))]
+    let line = command::line(state.connection.grammar(), &operation);
+    state.display.invalidate();
+    vec![Effect::Ask(state.requests.begin(operation, line, &state.view))]
 }
 
 /// Shows a warning that explains why an action was refused.
@@ -320,17 +311,18 @@ pub(crate) fn warn(state: &mut State, text: &str) -> Vec<Effect> {
 /// Closes the open panel and passes `key` to the main screen. If the key opens the Why page, that
 /// page explains `about`.
 pub(super) fn close_and_forward(state: &mut State, key: Key, about: Option<Topic>) -> Vec<Effect> {
-    (state.mode, state.search) = (InputMode::Browse, None);
+    state.mode = InputMode::Browse;
+    state.search = None;
     let effects = on_key(state, key);
     if matches!(state.mode, InputMode::Detail { of: Detail::Why, .. }) {
-        state.why_about = about;
+        state.panels.diagnosis.set_topic(about);
     }
     effects
 }
 
 /// Routes a scrolling, run or close action to the open list or page.
 pub(super) fn handle_overlay_action(state: &mut State, action: OverlayAction) -> Vec<Effect> {
-    let page_size = state.height.saturating_sub(8).max(1);
+    let page_size = state.display.height().saturating_sub(8).max(1);
     if matches!(state.mode, InputMode::Groups(_)) {
         groups::handle_action(state, action, page_size.into())
     } else if matches!(state.mode, InputMode::Help(_)) {

@@ -10,7 +10,7 @@ use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event::{Key, KeyCode, Mouse, MouseAction};
-use crate::tui::layout::{self, Areas};
+use crate::tui::layout::Areas;
 use crate::tui::panels::diagram::placement;
 use crate::tui::panels::log::{self, LogColumn};
 use crate::tui::panels::menu::{self, Menu};
@@ -24,10 +24,11 @@ const WHEEL_LINES: usize = 3;
 
 /// Toggles mouse capture. Without capture, the mouse selects text in the terminal.
 pub(super) fn toggle(state: &mut State) -> Vec<Effect> {
-    state.mouse = !state.mouse;
-    let text = if state.mouse { "a click selects, the wheel scrolls" } else { "the mouse selects text again" };
+    state.display.set_mouse(!state.display.has_mouse());
+    let text =
+        if state.display.has_mouse() { "a click selects, the wheel scrolls" } else { "the mouse selects text again" };
     toast(state, Tone::Info, String::from(text));
-    vec![Effect::Mouse(state.mouse)]
+    vec![Effect::Mouse(state.display.has_mouse())]
 }
 
 pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
@@ -36,7 +37,7 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
         MouseAction::Down => Some((BrowseAction::Down, OverlayAction::Down)),
         MouseAction::Click | MouseAction::RightClick | MouseAction::Drag => None,
     };
-    state.dirty = true;
+    state.display.invalidate();
     if let Some(menu) = state.menu.take() {
         return menu::on_mouse(state, menu, mouse);
     }
@@ -48,10 +49,10 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
         }
         (InputMode::Browse, _) if active_show(state).is_some() => Vec::new(),
         (InputMode::Browse, wheel) => {
-            let areas = layout::areas(state.width, state.height, state);
+            let areas = state.areas();
             let at = Position { x: mouse.column, y: mouse.row };
             let Some(pane) = pane_at(&areas, at) else { return Vec::new() };
-            state.focus = pane;
+            state.layout.set_focus(pane);
             match wheel {
                 Some((action, _)) if pane == Pane::Events => (0..WHEEL_LINES)
                     .flat_map(|_| browse::handle_action(state, action, Key::plain(KeyCode::Other)))
@@ -59,7 +60,7 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
                 Some((action, _)) => browse::handle_action(state, action, Key::plain(KeyCode::Other)),
                 None if mouse.action == MouseAction::RightClick => {
                     if let Some(node) = node_at(state, &areas, at) {
-                        state.selected = node;
+                        state.panels.nodes.select(node);
                         state.menu = Some(Menu::of_node(state, Some(at)));
                     }
                     Vec::new()
@@ -95,10 +96,10 @@ fn click(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
         return click_entry(state, areas, at);
     }
     let Some(node) = node_at(state, areas, at) else { return Vec::new() };
-    if state.selected == node {
+    if state.panels.nodes.selected() == node {
         return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));
     }
-    state.selected = node;
+    state.panels.nodes.select(node);
     Vec::new()
 }
 
@@ -108,7 +109,7 @@ fn row_at(inner: Rect, at: Position) -> Option<usize> {
 }
 
 fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
-    let nodes = state.seats.order(&state.view);
+    let nodes = state.panels.diagram.seats().order(&state.view);
     placement::place_nodes(placement::node_area(inner), nodes.len())
         .all()
         .iter()
@@ -127,7 +128,7 @@ fn click_entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     };
     let column = log::visible_columns(state, areas.log_room(state)).into_iter().find(is_below);
     let Some(index) = column.and_then(|column| column.index) else { return Vec::new() };
-    if state.entry.is_some_and(|entry| entry.0 == index) {
+    if state.panels.log.cursor().is_some_and(|entry| entry.0 == index) {
         return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));
     }
     log::select_entry(state, index);

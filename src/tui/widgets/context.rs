@@ -25,14 +25,7 @@ pub(crate) struct DrawContext<'a> {
 impl<'a> DrawContext<'a> {
     pub(crate) fn new(state: &'a State, theme: &'a Theme) -> Self {
         let view = &state.view;
-        Self {
-            state,
-            view,
-            theme,
-            glyphs: Glyphs::of(state.ascii),
-            leader: view.leader(),
-            groups: insight::groups(view),
-        }
+        Self { state, view, theme, glyphs: state.glyphs(), leader: view.leader(), groups: insight::groups(view) }
     }
 
     pub(crate) fn unknown(&self) -> Span {
@@ -55,8 +48,8 @@ impl<'a> DrawContext<'a> {
     /// Returns whether to highlight `node`. A presentation hides the selection until the speaker
     /// selects a node.
     pub(crate) fn is_selected(&self, node: &NodeView) -> bool {
-        self.state.selected == node.id
-            && self.state.stage.as_ref().is_none_or(|stage| !stage.is_active || stage.shows_selection)
+        self.state.panels.nodes.selected == node.id
+            && self.state.presentation.as_ref().is_none_or(|stage| !stage.is_active || stage.shows_selection)
     }
 
     /// Returns which voter sets of a joint configuration contain `node`.
@@ -123,7 +116,8 @@ impl<'a> DrawContext<'a> {
 
     /// Returns the percentage of the log that a learner has, or `None` once it has caught up.
     fn caught_up(&self, node: &NodeView) -> Option<u64> {
-        let (peer, last) = (self.peer(node)?, self.leader?.last?.index);
+        let peer = self.peer(node)?;
+        let last = self.leader?.last?.index;
         Some(percent(peer.match_index?.0, last.0)).filter(|has| *has < 100)
     }
 

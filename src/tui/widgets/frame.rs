@@ -28,7 +28,7 @@ pub(crate) fn draw_frame(state: &State, theme: &Theme, area: Rect, buf: &mut Buf
     if area.is_empty() {
         return Rect::ZERO;
     }
-    let glyphs = Glyphs::of(state.ascii);
+    let glyphs = state.glyphs();
     let style = theme.style(if frame.focused { Slot::BorderFocus } else { Slot::Border });
     let right = area.right() - 1;
     // An unboxed pane has only a top border.

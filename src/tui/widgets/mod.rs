@@ -28,7 +28,7 @@ use super::theme::{Slot, Theme};
 
 /// Returns the marker that starts a selectable row, which is blank unless the row is selected.
 pub(crate) fn selection_marker(state: &State, theme: &Theme, is_selected: bool) -> Span {
-    span(if is_selected { Glyphs::of(state.ascii).mark } else { " " }, theme.style(Slot::Key))
+    span(if is_selected { state.glyphs().mark } else { " " }, theme.style(Slot::Key))
 }
 
 /// Formats a label and a value as lines of at most `columns`, wrapping the value beside the label.
@@ -57,7 +57,7 @@ pub(crate) struct TextView<'a> {
 
 impl<'a> TextView<'a> {
     pub(crate) fn new(state: &State, lines: &'a [Vec<Span>]) -> Self {
-        Self { lines, scroll: 0, glyphs: Glyphs::of(state.ascii) }
+        Self { lines, scroll: 0, glyphs: state.glyphs() }
     }
 
     /// Scrolls down by `lines`, but no further than needed to show the last line.
@@ -93,7 +93,7 @@ impl ListView {
             highlighted: 0..0,
             highlight_style: theme.style(Slot::Selection),
             state: ListState::default(),
-            glyphs: Glyphs::of(state.ascii),
+            glyphs: state.glyphs(),
         }
     }
 
@@ -161,7 +161,7 @@ pub(crate) struct TableView<'a> {
 impl Widget for TableView<'_> {
     fn render(self, area: Rect, buf: &mut Buffer) {
         let Self { state, theme, columns, header, rows, selected } = self;
-        let glyphs = Glyphs::of(state.ascii);
+        let glyphs = state.glyphs();
         let mut remaining = area.width;
         let mut widths = Vec::new();
         for column in &columns {

@@ -40,7 +40,7 @@ impl<'b> LineWriter<'b> {
     pub(crate) fn new(buf: &'b mut Buffer, area: Rect, row: u16, state: &State) -> Self {
         let area = area.intersection(buf.area);
         let right = if row < area.height { area.right() } else { area.x };
-        Self { buf, glyphs: Glyphs::of(state.ascii), x: area.x, y: area.y.saturating_add(row), right }
+        Self { buf, glyphs: state.glyphs(), x: area.x, y: area.y.saturating_add(row), right }
     }
 
     /// Returns the remaining width.
@@ -107,7 +107,9 @@ pub(crate) fn draw_input(pen: &mut LineWriter<'_>, input: &tui_input::Input, the
     let room = usize::from(pen.left().saturating_sub(2)).max(1);
     let scroll = input.visual_scroll(room);
     let mut seen = 0;
-    let (mut before, mut under, mut after) = (String::new(), String::from(" "), String::new());
+    let mut before = String::new();
+    let mut under = String::from(" ");
+    let mut after = String::new();
     for (at, c) in input.value().chars().enumerate() {
         let wide = unicode_width::UnicodeWidthChar::width(c).unwrap_or(0);
         if seen >= scroll && seen + wide <= scroll + room {

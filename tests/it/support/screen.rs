@@ -86,7 +86,7 @@ impl Screen {
     }
 
     pub fn buffer(&self) -> Buffer {
-        let mut buffer = Buffer::empty(Rect::new(0, 0, self.state.width, self.state.height));
+        let mut buffer = Buffer::empty(Rect::new(0, 0, self.state.display.width(), self.state.display.height()));
         view::draw(&self.state, &self.theme, buffer.area, &mut buffer);
         buffer
     }

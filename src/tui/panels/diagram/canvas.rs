@@ -44,7 +44,7 @@ pub(crate) fn draw(context: &DrawContext<'_>, cards: &[(&NodeView, Rect)], room:
     canvas.walls = canvas.find_walls();
     for cell in &canvas.walls {
         buf[*cell]
-            .set_char(if context.state.ascii { '#' } else { '░' })
+            .set_char(if context.state.display.is_ascii() { '#' } else { '░' })
             .set_style(reset_weight(context.theme.style(Slot::Bad)));
     }
     canvas.draw_links(buf);
@@ -114,7 +114,8 @@ impl Canvas<'_> {
             let distance = |part: &Rect| gap(x, part.x, part.right()).pow(2) + 4 * gap(y, part.y, part.bottom()).pow(2);
             ground.iter().min_by_key(|(part, _)| distance(part)).map(|(_, group)| *group)
         };
-        let (room, groups) = (self.room, self.room.positions().map(nearest).collect::<Vec<_>>());
+        let room = self.room;
+        let groups = self.room.positions().map(nearest).collect::<Vec<_>>();
         let group_at = |x: u16, y: u16| {
             let within = |at: u16, from: u16, size: u16| usize::from(at.saturating_sub(from).min(size - 1));
             groups[within(y, room.y, room.height) * usize::from(room.width) + within(x, room.x, room.width)]
@@ -131,11 +132,13 @@ impl Canvas<'_> {
 
     /// Draws the links of leaders and candidates, and those that have a fault.
     fn draw_links(&mut self, buf: &mut Buffer) {
-        let (context, view) = (self.context, self.context.view);
+        let context = self.context;
+        let view = self.context.view;
         let running: Vec<_> = self.cards.iter().filter(|(node, _)| node.is_running()).collect();
         let pairs =
             running.iter().enumerate().flat_map(|(at, one)| running[at + 1..].iter().map(move |other| (one, other)));
-        let (mut sides, mut labels) = (BTreeMap::new(), Vec::new());
+        let mut sides = BTreeMap::new();
+        let mut labels = Vec::new();
         for ((one, from), (other, to)) in pairs {
             if context.group(one.id) != context.group(other.id) && !self.walls.is_empty() {
                 continue;
@@ -156,7 +159,7 @@ impl Canvas<'_> {
             labels.extend(cross.map(|cell| (cell, context.glyphs.bad.to_owned(), Slot::Bad)));
             labels.extend(at(2).zip(rule).map(|(cell, rule)| (cell, describe_rule(rule), Slot::Warn)));
         }
-        let symbols = if context.state.ascii { ASCII_LINES } else { LINES };
+        let symbols = if context.state.display.is_ascii() { ASCII_LINES } else { LINES };
         for (cell, sides) in sides.into_iter().filter(|(cell, _)| !self.is_on_card(*cell)) {
             buf[cell].set_char(symbols[sides]).set_style(reset_weight(context.theme.style(Slot::Border)));
         }
@@ -169,8 +172,14 @@ impl Canvas<'_> {
     fn draw_flights(&mut self, buf: &mut Buffer) {
         let DrawContext { state, theme, glyphs, .. } = self.context;
         // Hide heartbeats when animation is off, because they would only blink.
-        let mut flights: Vec<_> =
-            state.flights.iter().rev().filter(|flight| state.motion || !flight.is_quiet).collect();
+        let mut flights: Vec<_> = state
+            .panels
+            .diagram
+            .flights()
+            .iter()
+            .rev()
+            .filter(|flight| state.display.is_animated() || !flight.is_quiet)
+            .collect();
         flights.retain(|flight| is_used(self.context.view, [flight.from, flight.message.to]));
         flights.sort_by_key(|flight| flight.is_quiet);
         let mut used = BTreeSet::new();
@@ -184,7 +193,7 @@ impl Canvas<'_> {
             // A lost message ends halfway, or at the wall.
             let length =
                 wall.filter(|_| flight.is_lost()).map_or_else(|| path.len().saturating_sub(1), |wall| 2 * wall);
-            let part = if state.motion { flight.part() } else { 0.5 };
+            let part = if state.display.is_animated() { flight.part() } else { 0.5 };
             let Some(cell) = path.get((part * length as f64).round() as usize).copied() else { continue };
             if flight.has_vanished() && wall.is_some() {
                 buf[cell].set_symbol(glyphs.bad);

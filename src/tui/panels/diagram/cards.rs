@@ -20,7 +20,9 @@ use crate::tui::widgets::writer::LineWriter;
 
 /// Draws a node's card. With `has_table`, the card omits the indexes that the node table shows.
 pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, has_table: bool, buf: &mut Buffer) {
-    let (state, theme, glyphs) = (context.state, context.theme, context.glyphs);
+    let state = context.state;
+    let theme = context.theme;
+    let glyphs = context.glyphs;
     let (_, style) = context.role(node, true);
     let frame = if style == theme.style(Slot::Follower) { theme.style(Slot::Border) } else { style };
     draw_border(card, buf, glyphs, node.is_leader(), reset_weight(frame));
@@ -39,7 +41,7 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     }
 
     let inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
-    let dots = PixelSize::of(state.ascii);
+    let dots = PixelSize::of(state.display.is_ascii());
     let has_large_name = inner.height >= dots.rows() + 2 && node.label.is_none();
     for (row, line) in (0..).zip(big_text::rows(&node.id.to_string(), dots)).filter(|_| has_large_name) {
         LineWriter::new(buf, inner, row, state).put(&line, frame);

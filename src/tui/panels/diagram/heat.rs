@@ -35,14 +35,15 @@ fn node_symbol(context: &DrawContext<'_>, node: &NodeView) -> (&'static str, Sty
 }
 
 pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], room: Rect, buf: &mut Buffer) {
-    let (state, theme) = (context.state, context.theme);
+    let state = context.state;
+    let theme = context.theme;
     for (node, cell) in context.view.nodes.iter().zip(cells) {
         if cell.x == room.x + HEAT_LABEL {
             LineWriter::new(buf, room, cell.y - room.y, state)
                 .skip(1)
                 .put(&node.id.to_string(), theme.style(Slot::Heading));
         }
-        let mark = if node.id == state.selected { context.glyphs.mark } else { " " };
+        let mark = if node.id == state.panels.nodes.selected() { context.glyphs.mark } else { " " };
         let (sign, style) = node_symbol(context, node);
         LineWriter::new(buf, *cell, 0, state).put(mark, theme.style(Slot::Key)).put(sign, style);
     }

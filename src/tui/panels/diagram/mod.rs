@@ -11,7 +11,7 @@ use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
 use ratatui::widgets::Widget;
 
-use self::placement::Placement;
+use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
 use crate::insight::{self, Presence, logs};
 use crate::model::ClusterView;
@@ -28,21 +28,55 @@ use crate::tui::widgets::frame::{PaneFrame, draw_frame};
 use crate::tui::widgets::text::span;
 use crate::tui::widgets::writer::LineWriter;
 
+/// The node order and the animated messages of the diagram.
+#[derive(Clone, Debug, Default)]
+pub struct DiagramPanel {
+    flights: Flights,
+    seats: RingOrder,
+}
+
+impl DiagramPanel {
+    pub fn flights(&self) -> &Flights {
+        &self.flights
+    }
+
+    pub fn set_flights(&mut self, flights: Flights) {
+        self.flights = flights;
+    }
+
+    pub fn seats(&self) -> &RingOrder {
+        &self.seats
+    }
+
+    /// Updates the diagram from a new view. Messages are tracked only while the diagram is visible.
+    pub fn observe(&mut self, view: &ClusterView, is_visible: bool) {
+        self.seats.observe(view);
+        if is_visible {
+            self.flights.observe(view);
+        }
+    }
+
+    /// Advances the animation by `elapsed_ms` of real time.
+    pub fn advance(&mut self, elapsed_ms: u64) {
+        self.flights.advance(elapsed_ms);
+    }
+}
+
 /// Shows or hides the diagram of the cluster.
 pub(crate) fn toggle(state: &mut State) {
     if active_show(state).is_some() {
         return toast(state, Tone::Info, String::from("the node table is on the full dashboard: press Esc"));
     }
-    (state.picture, state.flights) = (!state.picture, Flights::default());
-    state.is_layout_automatic = false;
-    state.focus = Pane::Nodes;
+    state.layout.toggle_diagram();
+    state.panels.diagram.set_flights(Flights::default());
 }
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     if areas.picture.is_empty() {
         return;
     }
-    let (is_staged, has_table) = (active_show(state).is_some(), !areas.nodes.is_empty());
+    let is_staged = active_show(state).is_some();
+    let has_table = !areas.nodes.is_empty();
     let key = |action| state.keymap.key_of(action);
     let keys = if has_table {
         format!("1-9 select  Enter details  {} enlarges", key(BrowseAction::Zoom))
@@ -50,7 +84,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         format!("1-9 select  {} table", key(BrowseAction::Picture))
     };
     let note = [span(keys, theme.style(Slot::Muted))];
-    let focused = state.focus == Pane::Nodes && !has_table && !is_staged;
+    let focused = state.layout.focus() == Pane::Nodes && !has_table && !is_staged;
     let frame = PaneFrame { title: "Cluster", note: if is_staged { &[] } else { &note }, focused, boxed: areas.boxed };
     let inner = draw_frame(state, theme, areas.picture, buf, &frame);
     // Leave the diagram empty behind a pop-up, which would cut the cards in half.
@@ -75,7 +109,7 @@ impl Widget for Diagram<'_> {
         let is_staged = active_show(state).is_some();
         // A presentation shows its own text instead of the caption.
         let room = if is_staged { area } else { placement::node_area(area) };
-        let nodes = state.seats.order(&state.view);
+        let nodes = state.panels.diagram.seats().order(&state.view);
         let places = placement::place_nodes(room, nodes.len());
         let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
         match &places {
@@ -123,7 +157,8 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
             }
         });
     };
-    let (id, next) = (leader.id, leader.commit?.next());
+    let id = leader.id;
+    let next = leader.commit?.next();
     Some(if let Some((value, nodes)) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
         format!("{value} is only on {}, and was never committed. {id} will replace it.", format_node_ids(&nodes))
     } else if let Some(old) = view.self_declared_leaders().get(1) {
@@ -151,7 +186,8 @@ pub(crate) fn draw_majorities(context: &DrawContext<'_>, pen: &mut LineWriter<'_
     let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
     pen.skip(1).put("two majorities:", context.theme.style(Slot::Title));
     for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
-        let (up, needed) = (voters.iter().filter(is_up).count(), voters.len() / 2 + 1);
+        let up = voters.iter().filter(is_up).count();
+        let needed = voters.len() / 2 + 1;
         let (sign, slot) = if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
         pen.skip(2).put(&format!("{sign} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
     }
