@@ -71,7 +71,7 @@ impl Console {
         for observation in views::story() {
             update(&mut state, UiEvent::Observed(observation));
         }
-        state.picture = is_picture;
+        state.layout.show_diagram(is_picture);
         let written = Rc::new(Cell::new(0));
         let viewport = Viewport::Fixed(Rect { x: 0, y: 0, width, height });
         let terminal =

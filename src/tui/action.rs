@@ -15,7 +15,7 @@ pub enum Action {
     Members(MembersAction),
     Timeline(TimelineAction),
     Drills(DrillsAction),
-    Stage(StageAction),
+    Presentation(PresentationAction),
     Replay(ReplayAction),
     Overlay(OverlayAction),
     Dialog(DialogAction),
@@ -59,7 +59,7 @@ pub enum BrowseAction {
     Safety,
     Groups,
     Timeline,
-    Picture,
+    Diagram,
     Links,
     Drills,
     Present,
@@ -156,8 +156,8 @@ pub enum TimelineAction {
     Later,
     PageEarlier,
     PageLater,
-    Closer,
-    Farther,
+    ZoomIn,
+    ZoomOut,
     Mark,
     Now,
     Past,
@@ -180,7 +180,7 @@ pub enum DrillsAction {
 /// Actions during a presentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table below says what each does")]
-pub enum StageAction {
+pub enum PresentationAction {
     Next,
     Back,
     Guess,
@@ -203,7 +203,7 @@ pub enum ReplayAction {
     Faster,
     First,
     Last,
-    GoOn,
+    Branch,
 }
 
 /// Actions in the help and in detail pages.
@@ -253,7 +253,7 @@ pub enum Context {
     Members,
     Timeline,
     Drills,
-    Stage,
+    Presentation,
     Replay,
     Overlay,
     /// A dialog that offers a fixed set of choices.
@@ -266,7 +266,7 @@ impl Context {
     /// All contexts, in the order of the key reference.
     pub const ALL: [Self; 12] = [
         Self::Browse,
-        Self::Stage,
+        Self::Presentation,
         Self::Replay,
         Self::Drills,
         Self::Timeline,
@@ -290,7 +290,7 @@ impl Context {
             Self::Members => "Members editor",
             Self::Timeline => "Timeline",
             Self::Drills => "Drills",
-            Self::Stage => "Scenes, with raft-tui --present",
+            Self::Presentation => "Scenes, with raft-tui --present",
             Self::Replay => "History and recordings",
             Self::Overlay => "Help and details",
             Self::Choice => "Dialogs, while choosing",
@@ -371,7 +371,7 @@ pub fn check_allowed(operation: &Operation, capabilities: Capabilities, mode: &S
         Can::Yes if mode.allows(Access::Operator) => Can::No("not armed for faults: press A and arm for a drill"),
         Can::Yes if needed == Access::Chaos => Can::No("read-only: press A and arm for a drill"),
         Can::Yes => Can::No("read-only: press A to arm"),
-        Can::No(why) => Can::No(why),
+        Can::No(reason) => Can::No(reason),
     }
 }
 
@@ -417,8 +417,8 @@ macro_rules! action {
     (Drills $variant:ident) => {
         Action::Drills(DrillsAction::$variant)
     };
-    (Stage $variant:ident) => {
-        Action::Stage(StageAction::$variant)
+    (Presentation $variant:ident) => {
+        Action::Presentation(PresentationAction::$variant)
     };
     (Replay $variant:ident) => {
         Action::Replay(ReplayAction::$variant)
@@ -453,7 +453,7 @@ pub const TABLE: &[Binding] = rows! {
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
     Browse / Browse::Safety, "safety", ["g s"], "g s", Nothing, None, "show the safety panel, with evidence of violations";
     Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "show the timeline of terms, leaders, faults and writes";
-    Browse / Browse::Picture, "picture", ["g c"], "g c", Nothing, Some("views"), "show or hide the diagram of the cluster and its messages";
+    Browse / Browse::Diagram, "picture", ["g c"], "g c", Nothing, Some("views"), "show or hide the diagram of the cluster and its messages";
     Browse / Browse::Links, "links", ["g k"], "g k", Nothing, None, "show the links between nodes: latency, loss and faults";
     Browse / Browse::Messages, "messages", ["g m"], "g m", Nothing, None, "show messages between nodes, newest first";
     Browse / Browse::Drills, "drills", ["D"], "D", Nothing, None, "list the drills (fault tests with a verdict) and run one";
@@ -509,11 +509,11 @@ pub const TABLE: &[Binding] = rows! {
     Browse / Browse::Present, "present", ["f5"], "F5", Nothing, None, "resume the scenes of raft-tui --present";
     Browse / Browse::Back, "back", ["esc"], "Esc", Nothing, None, "close, unzoom or follow";
     Browse / Browse::Quit, "quit", ["q"], "q", Nothing, Some("quit"), "go back or quit; an attached cluster keeps running";
-    Stage / Stage::Next, "stage-next", ["pgdn", "enter"], "PgDn", Nothing, Some("next"), "start this step, or go to the next one";
-    Stage / Stage::Back, "stage-back", ["pgup"], "PgUp", Nothing, Some("back"), "restart the scene, or go to the previous scene";
-    Stage / Stage::Guess, "stage-guess", ["1", "2", "3", "4", "5", "6", "7", "8", "9", "0"], "1-9 0", Nothing, Some("guess"), "enter the audience's guess; otherwise select a node";
-    Stage / Stage::Hold, "stage-hold", ["."], ".", Clock, Some("pause"), "pause or resume the cluster's clock";
-    Stage / Stage::Leave, "stage-leave", ["esc", "f5"], "Esc", Nothing, Some("full dashboard"), "show the full dashboard; F5 resumes the scenes";
+    Presentation / Presentation::Next, "stage-next", ["pgdn", "enter"], "PgDn", Nothing, Some("next"), "start this step, or go to the next one";
+    Presentation / Presentation::Back, "stage-back", ["pgup"], "PgUp", Nothing, Some("back"), "restart the scene, or go to the previous scene";
+    Presentation / Presentation::Guess, "stage-guess", ["1", "2", "3", "4", "5", "6", "7", "8", "9", "0"], "1-9 0", Nothing, Some("guess"), "enter the audience's guess; otherwise select a node";
+    Presentation / Presentation::Hold, "stage-hold", ["."], ".", Clock, Some("pause"), "pause or resume the cluster's clock";
+    Presentation / Presentation::Leave, "stage-leave", ["esc", "f5"], "Esc", Nothing, Some("full dashboard"), "show the full dashboard; F5 resumes the scenes";
     Replay / Replay::Back, "replay-back", [","], ", .", Nothing, Some("step"), "step back to the previous event";
     Replay / Replay::Forward, "replay-forward", ["."], ".", Nothing, None, "step forward to the next event";
     Replay / Replay::Play, "replay-play", ["space"], "Space", Nothing, Some("play"), "play or pause";
@@ -525,7 +525,7 @@ pub const TABLE: &[Binding] = rows! {
     Replay / Replay::Faster, "replay-faster", [">", "+"], ">", Nothing, None, "play faster";
     Replay / Replay::First, "replay-first", ["home"], "Home", Nothing, None, "go to the start";
     Replay / Replay::Last, "replay-last", ["F", "end"], "F", Nothing, Some("now"), "go live, or to the end of a recording";
-    Replay / Replay::GoOn, "replay-go-on", ["B"], "B", Simulation, Some("branch"), "simulated: start a new branch here; the original run is kept as a branch";
+    Replay / Replay::Branch, "replay-go-on", ["B"], "B", Simulation, Some("branch"), "simulated: start a new branch here; the original run is kept as a branch";
     Drills / Drills::Go, "drills-go", ["enter"], "Enter", Nothing, Some("go"), "preview the drill, run it, confirm a step, or return to the list";
     Drills / Drills::Up, "drills-up", ["k", "up"], "k ↑", Nothing, None, "previous drill, or scroll up";
     Drills / Drills::Down, "drills-down", ["j", "down"], "↑ ↓", Nothing, Some("choose"), "next drill, or scroll down";
@@ -536,8 +536,8 @@ pub const TABLE: &[Binding] = rows! {
     Timeline / Timeline::Later, "timeline-later", ["l", "right"], "l →", Nothing, None, "move later";
     Timeline / Timeline::PageEarlier, "timeline-page-earlier", ["pgup", "ctrl-u"], "PgUp", Nothing, None, "move half a screen earlier";
     Timeline / Timeline::PageLater, "timeline-page-later", ["pgdn", "ctrl-d"], "PgDn", Nothing, None, "move half a screen later";
-    Timeline / Timeline::Closer, "timeline-closer", ["+"], "+ -", Nothing, Some("zoom"), "zoom in, from 1 h down to 5 s";
-    Timeline / Timeline::Farther, "timeline-farther", ["-"], "-", Nothing, None, "zoom out";
+    Timeline / Timeline::ZoomIn, "timeline-closer", ["+"], "+ -", Nothing, Some("zoom"), "zoom in, from 1 h down to 5 s";
+    Timeline / Timeline::ZoomOut, "timeline-farther", ["-"], "-", Nothing, None, "zoom out";
     Timeline / Timeline::Mark, "timeline-mark", ["m"], "m", Nothing, Some("mark"), "mark this moment";
     Timeline / Timeline::Now, "timeline-now", ["F", "end"], "F", Nothing, Some("now"), "follow live data";
     Timeline / Timeline::Past, "timeline-past", [","], ",", Nothing, Some("history"), "show the cluster at this moment";

@@ -45,8 +45,8 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
     while let Some(show) = active_show(&state) {
         let now_ms = state.clock.now_ms() + TICK_MS;
         let is_late = now_ms > began_ms + STEP_TIMEOUT_MS;
-        if let Some(why) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
-            return Err(why);
+        if let Some(reason) = show.trouble.clone().or_else(|| is_late.then(|| show.waiting(&state.view))) {
+            return Err(reason);
         }
         // The image starts when the first step is done, so that a viewer without animation sees a
         // working cluster.

@@ -44,41 +44,41 @@ const SLOW_FRAME: Duration = Duration::from_millis(50);
 /// Shows a recording until the user quits, a signal arrives or the terminal closes.
 pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let session = Session::ended(replay::CAPABILITIES);
-    let mut window = App::open(session, options)?;
-    window.state.connection.close();
-    window.state.layout.set_automatic(window.options.picture.is_none());
-    let mut replay = Replay::of_file(recording, window.state.connection.grammar());
+    let mut app = App::open(session, options)?;
+    app.state.connection.close();
+    app.state.layout.set_automatic(app.options.picture.is_none());
+    let mut replay = Replay::of_file(recording, app.state.connection.grammar());
     replay.skip_startup();
-    window.look_back(replay);
-    layout::apply_automatic(window.shown_mut());
+    app.start_replay(replay);
+    layout::apply_automatic(app.shown_mut());
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
-    Ok(window.serve(&mut signals).await)
+    Ok(app.event_loop(&mut signals).await)
 }
 
 /// Shows a cluster until the user quits, a signal arrives or the terminal closes. The caller is
 /// responsible for stopping the cluster.
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
-    let mut window = App::open(session, options)?;
-    window.state.panels.nodes.set_selects_leader(window.state.connection.capabilities().is_own);
-    window.state.presentation = Presentation::begin(std::mem::take(&mut window.options.scenes));
-    if window.state.presentation.is_some() {
-        window.state.layout.show_diagram(true);
+    let mut app = App::open(session, options)?;
+    app.state.panels.nodes.set_selects_leader(app.state.connection.capabilities().is_own);
+    app.state.presentation = Presentation::begin(std::mem::take(&mut app.options.scenes));
+    if app.state.presentation.is_some() {
+        app.state.layout.show_diagram(true);
     }
-    window.state.layout.set_automatic(window.options.picture.is_none() && window.state.presentation.is_none());
-    layout::apply_automatic(&mut window.state);
-    if let Some(notice) = window.options.attachment.notice.take() {
-        update::toast(&mut window.state, Tone::Warn, sanitize(&notice));
+    app.state.layout.set_automatic(app.options.picture.is_none() && app.state.presentation.is_none());
+    layout::apply_automatic(&mut app.state);
+    if let Some(notice) = app.options.attachment.notice.take() {
+        update::toast(&mut app.state, Tone::Warn, sanitize(&notice));
     }
-    if window.options.tour {
-        tour::begin(&mut window.state);
+    if app.options.tour {
+        tour::begin(&mut app.state);
     }
-    let ended = window.serve(&mut signals).await;
-    if let Some(file) = window.options.record.take() {
-        window.recorder.recording().save(&file)?;
-        let note = window.recorder.truncation_note();
+    let ended = app.event_loop(&mut signals).await;
+    if let Some(file) = app.options.record.take() {
+        app.recorder.recording().save(&file)?;
+        let note = app.recorder.truncation_note();
         // Restore the terminal before printing the note.
-        drop(window);
+        drop(app);
         let _ = note.map(|note| io::Write::write_all(&mut io::stderr(), format!("{note}\n").as_bytes()));
     }
     Ok(ended)
@@ -106,7 +106,7 @@ struct App {
     branches: Branches,
     screen: Screen,
     /// Set when the terminal has answered its last startup query, to trigger the first frame.
-    is_answered: bool,
+    has_terminal_replies: bool,
 }
 
 impl App {
@@ -118,7 +118,7 @@ impl App {
         let mut state = State::new(first, session.capabilities);
         state.connection.set_grammar(Grammar::new(session.commands));
         let variable = |name: &str| std::env::var(name).ok();
-        state.display.set_ascii(options.ascii || theme.colours.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable)));
+        state.display.set_ascii(options.ascii || theme.active.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable)));
         state.keymap = options.keymap.clone();
         state.connection.attachment_mut().clone_from(&options.attachment);
         state.display.set_animated(options.motion);
@@ -133,7 +133,7 @@ impl App {
         let past = None;
         let recorder = SessionRecorder::new(kept_bytes);
         let branches = Branches::default();
-        let mut window = Self {
+        let mut app = Self {
             session,
             drills,
             options,
@@ -144,11 +144,11 @@ impl App {
             recorded_layout: None,
             branches,
             screen,
-            is_answered: false,
+            has_terminal_replies: false,
         };
-        window.measure();
-        window.warn_of_theme();
-        Ok(window)
+        app.update_size();
+        app.show_theme_warning();
+        Ok(app)
     }
 
     /// Returns the displayed state, which is either the replay's or the live one.
@@ -161,7 +161,7 @@ impl App {
     }
 
     /// Displays `replay` instead of the live state.
-    fn look_back(&mut self, replay: Replay) {
+    fn start_replay(&mut self, replay: Replay) {
         // Keep the simulation capability, because a simulation can branch from a past moment.
         let simulation = self.state.connection.capabilities().simulation;
         let capabilities = crate::model::Capabilities { simulation, ..replay::CAPABILITIES };
@@ -175,7 +175,7 @@ impl App {
     /// Moves within the history, entering or leaving replay mode as needed.
     fn seek(&mut self, seek: Seek) {
         if self.past.is_none() {
-            self.look_back(Replay::of_session(&self.state, self.recorder.recording()));
+            self.start_replay(Replay::of_session(&self.state, self.recorder.recording()));
         }
         let Some(past) = &mut self.past else { return };
         let is_live = past.replay.position().is_live;
@@ -183,12 +183,12 @@ impl App {
         past.played_ms = past.state.clock.now_ms();
         past.replay.show(&mut past.state);
         if is_live && !is_inside {
-            self.return_to_now();
+            self.leave_replay();
         }
     }
 
     /// Leaves replay mode, keeping the display settings and selection made during the replay.
-    fn return_to_now(&mut self) {
+    fn leave_replay(&mut self) {
         let Some(past) = self.past.take() else { return };
         self.state.copy_preferences(&past.state);
         self.state.panels.diagram.set_flights(Flights::default());
@@ -198,12 +198,12 @@ impl App {
     /// Advances the replay if it is playing.
     fn play(&mut self) {
         let Some(past) = self.past.as_mut().filter(|past| past.replay.position().is_playing) else { return };
-        let passed_ms = past.state.clock.now_ms().saturating_sub(past.played_ms);
+        let elapsed_ms = past.state.clock.now_ms().saturating_sub(past.played_ms);
         past.played_ms = past.state.clock.now_ms();
-        let goes_on = past.replay.play(passed_ms);
+        let is_playing = past.replay.play(elapsed_ms);
         past.replay.show(&mut past.state);
-        if !goes_on && past.replay.position().is_live {
-            self.return_to_now();
+        if !is_playing && past.replay.position().is_live {
+            self.leave_replay();
         }
     }
 
@@ -240,16 +240,16 @@ impl App {
     /// Copies a page or a line to the clipboard.
     fn copy(&mut self, what: &ClipboardContent) -> Result<(), ExitReason> {
         if !self.options.clipboard {
-            let why = "copying is off: start with --clipboard (the terminal must support OSC 52)";
-            update::toast(self.shown_mut(), Tone::Warn, String::from(why));
+            let reason = "copying is off: start with --clipboard (the terminal must support OSC 52)";
+            update::toast(self.shown_mut(), Tone::Warn, String::from(reason));
             return Ok(());
         }
         let text = match what {
-            ClipboardContent::Page(of) => page::plain_text(self.shown(), *of, &self.theme.colours),
+            ClipboardContent::Page(of) => page::plain_text(self.shown(), *of, &self.theme.active),
             ClipboardContent::Line(line) => line.clone(),
         };
         self.screen.copy(&text).map_err(|_| ExitReason::TerminalClosed)?;
-        let told = match text.lines().count() {
+        let message = match text.lines().count() {
             // The terminal does not confirm a copy, and tmux drops it by default.
             _ if std::env::var_os("TMUX").is_some() => {
                 "sent to tmux, which copies only with `set -g set-clipboard on`".to_owned()
@@ -257,7 +257,7 @@ impl App {
             0 | 1 => format!("copied: {text}"),
             lines => format!("copied: {lines} lines"),
         };
-        update::toast(self.shown_mut(), Tone::Info, told);
+        update::toast(self.shown_mut(), Tone::Info, message);
         Ok(())
     }
 
@@ -288,7 +288,7 @@ impl App {
     }
 
     /// Runs the event loop until the dashboard exits.
-    async fn serve(&mut self, signals: &mut Signals) -> ExitReason {
+    async fn event_loop(&mut self, signals: &mut Signals) -> ExitReason {
         let is_remote = is_over_ssh();
         let start = Instant::now();
         // Delay the first frame, so that the terminal can report its background color.
@@ -330,11 +330,11 @@ impl App {
                     return ended;
                 }
             }
-            if std::mem::take(&mut self.is_answered) {
+            if std::mem::take(&mut self.has_terminal_replies) {
                 frame_due = frame_due.min(Instant::now());
             }
             if now_ms / 1000 != std::mem::replace(&mut second, now_ms / 1000) {
-                self.read_theme_again();
+                self.reload_theme();
             }
             if Instant::now() >= frame_due {
                 self.play();
@@ -361,8 +361,8 @@ impl App {
         let Self { past, state, theme, screen, .. } = self;
         let state = past.as_ref().map_or(&*state, |past| &past.state);
         screen.draw(|last, buffer| match last {
-            Some(last) if !is_whole => view::draw_header(state, &theme.colours, last, buffer),
-            Some(_) | None => view::draw(state, &theme.colours, buffer.area, buffer),
+            Some(last) if !is_whole => view::draw_header(state, &theme.active, last, buffer),
+            Some(_) | None => view::draw(state, &theme.active, buffer.area, buffer),
         })
     }
 
@@ -382,16 +382,16 @@ impl App {
     fn handle(&mut self, event: UiEvent) -> Result<(), ExitReason> {
         // Terminals reflow their contents on resize, so every cell must be redrawn.
         if matches!(event, UiEvent::Resize { .. }) {
-            self.forget()?;
+            self.invalidate()?;
         }
         match &event {
-            UiEvent::Terminal(fact) => {
-                self.learn(*fact);
+            UiEvent::Terminal(reply) => {
+                self.on_terminal_reply(*reply);
                 return Ok(());
             }
             UiEvent::View(view) if !self.branches.accept(&view.branch) => return Ok(()),
             UiEvent::Observed(Observation::Branch { name, at_us }) => {
-                self.return_to_now();
+                self.leave_replay();
                 self.branches.go_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
                 // The first view of the branch may have been dropped, and a stopped cluster sends
                 // no other.
@@ -399,10 +399,10 @@ impl App {
             }
             _ => self.record(&event),
         }
-        let was_unsure = self.shown().is_typing_emoji();
-        let mut effects = self.tell(event);
-        if was_unsure && !self.shown().is_typing_emoji() {
-            self.forget()?;
+        let had_emoji = self.shown().is_typing_emoji();
+        let mut effects = self.dispatch(event);
+        if had_emoji && !self.shown().is_typing_emoji() {
+            self.invalidate()?;
         }
         while let Some(effect) = effects.pop() {
             effects.extend(self.perform(effect)?);
@@ -411,16 +411,16 @@ impl App {
     }
 
     /// Applies the terminal's reply to a startup query.
-    fn learn(&mut self, fact: TerminalReply) {
-        match fact {
+    fn on_terminal_reply(&mut self, reply: TerminalReply) {
+        match reply {
             TerminalReply::Background { .. } => {
-                if self.theme.suit(fact) {
+                if self.theme.adapt_to_background(reply) {
                     self.update_displays(DisplayState::invalidate);
                 }
             }
             TerminalReply::SynchronizedOutput => self.screen.synchronize(),
-            TerminalReply::WideSigns => self.update_displays(|display| display.set_ascii(true)),
-            TerminalReply::End => self.is_answered = true,
+            TerminalReply::WideSymbols => self.update_displays(|display| display.set_ascii(true)),
+            TerminalReply::End => self.has_terminal_replies = true,
         }
     }
 
@@ -434,26 +434,26 @@ impl App {
     }
 
     /// Reloads the theme if its files have changed.
-    fn read_theme_again(&mut self) {
-        match self.theme.read_again() {
+    fn reload_theme(&mut self) {
+        match self.theme.reload() {
             None => {}
             Some(Ok(())) => {
                 self.update_displays(DisplayState::invalidate);
-                self.warn_of_theme();
+                self.show_theme_warning();
             }
             Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.to_string())),
         }
     }
 
     /// Shows the theme's first warning, if any.
-    fn warn_of_theme(&mut self) {
-        if let Some(warning) = self.theme.colours.warnings.first().map(|warning| sanitize(warning)) {
+    fn show_theme_warning(&mut self) {
+        if let Some(warning) = self.theme.active.warnings.first().map(|warning| sanitize(warning)) {
             update::toast(self.shown_mut(), Tone::Warn, warning);
         }
     }
 
     /// Routes user input to the displayed state, and cluster events to the live state.
-    fn tell(&mut self, event: UiEvent) -> Vec<Effect> {
+    fn dispatch(&mut self, event: UiEvent) -> Vec<Effect> {
         let Some(past) = &mut self.past else { return update::update(&mut self.state, event) };
         match event {
             UiEvent::Key(_) | UiEvent::Mouse(_) | UiEvent::Paste(_) => update::update(&mut past.state, event),
@@ -485,13 +485,13 @@ impl App {
             Effect::Quit => return Err(ExitReason::Quit),
             Effect::Ask(request) => {
                 if let Some(observed) = send(&self.session, request) {
-                    return Ok(self.tell(UiEvent::Observed(observed)));
+                    return Ok(self.dispatch(UiEvent::Observed(observed)));
                 }
             }
             Effect::Compare(branch) => self.compare(branch),
             Effect::NextTheme => {
                 self.theme.next();
-                return Ok(self.tell(UiEvent::ThemeChanged { name: self.theme.colours.name.clone() }));
+                return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() }));
             }
             Effect::StartDrill(wish) => self.drills.start(wish),
             Effect::AbortDrill => self.drills.abort(),
@@ -503,38 +503,38 @@ impl App {
                 let _ = self.options.notes.as_ref().map(|file| std::fs::write(file, text));
             }
             Effect::Replay(seek) => self.seek(seek),
-            Effect::GoOnFromHere => {
+            Effect::BranchFromReplay => {
                 let at_us = self.shown().view.now_us;
-                self.return_to_now();
+                self.leave_replay();
                 return Ok(update::rewind(&mut self.state, at_us));
             }
             Effect::StopAll => {
-                self.return_to_now();
+                self.leave_replay();
                 return Ok(drills::stop_all(&mut self.state));
             }
             Effect::Record(record) => self.recorder.record(self.state.clock.now_ms(), record),
             Effect::SaveRecording => self.save_recording(),
             Effect::Copy(what) => self.copy(&what)?,
             Effect::SaveScreen => self.save_screen(),
-            Effect::Redraw => self.forget()?,
+            Effect::Redraw => self.invalidate()?,
             Effect::Suspend => {
                 self.screen.suspend().map_err(|_| ExitReason::TerminalClosed)?;
-                self.measure();
+                self.update_size();
             }
         }
         Ok(Vec::new())
     }
 
     /// Updates the state with the terminal's current size.
-    fn measure(&mut self) {
+    fn update_size(&mut self) {
         if let Ok((width, height)) = self.screen.size() {
-            self.tell(UiEvent::Resize { width, height });
+            self.dispatch(UiEvent::Resize { width, height });
         }
     }
 
     /// Forces the next frame to redraw every cell.
-    fn forget(&mut self) -> Result<(), ExitReason> {
-        self.screen.forget().map_err(|_| ExitReason::TerminalClosed)
+    fn invalidate(&mut self) -> Result<(), ExitReason> {
+        self.screen.invalidate().map_err(|_| ExitReason::TerminalClosed)
     }
 }
 
@@ -559,12 +559,12 @@ fn until_next_second(start: Instant) -> Duration {
 /// Sends a request to the session. Returns a refusal if the request cannot be queued.
 fn send(session: &Session, request: Request) -> Option<Observation> {
     let id = request.id;
-    let (code, why) = match session.operations.try_send(request) {
+    let (code, reason) = match session.operations.try_send(request) {
         Ok(()) => return None,
         Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
         Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),
     };
-    Some(Observation::Answered { id, answer: Answer::Refused { code, why: String::from(why) } })
+    Some(Observation::Answered { id, answer: Answer::Refused { code, why: String::from(reason) } })
 }
 
 /// Returns the interval between frames. The rate is 20 per second normally, 10 over SSH, 4 after a

@@ -22,35 +22,35 @@ struct BranchHistory {
 #[derive(Debug, Default)]
 pub struct Branches {
     /// The name of the displayed branch. Empty until the first view arrives.
-    present: String,
-    left: BTreeMap<String, BranchHistory>,
+    current: String,
+    inactive: BTreeMap<String, BranchHistory>,
 }
 
 impl Branches {
     /// Returns whether a view of `branch` should be displayed. Views and branch-change notices use
     /// separate channels, so they can arrive in either order.
     pub fn accept(&mut self, branch: &str) -> bool {
-        if self.present.is_empty() {
-            branch.clone_into(&mut self.present);
+        if self.current.is_empty() {
+            branch.clone_into(&mut self.current);
         }
-        self.present == branch
+        self.current == branch
     }
 
     /// Compares the branch on the screen with another.
     pub fn compare(&self, other: String, state: &State) -> Option<BranchComparison> {
-        let theirs = &self.left.get(&other)?.events;
-        Some(BranchComparison::of([self.present.clone(), other], [&state.events, theirs]))
+        let theirs = &self.inactive.get(&other)?.events;
+        Some(BranchComparison::of([self.current.clone(), other], [&state.events, theirs]))
     }
 
     /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
     pub fn go_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
-        let told = BranchHistory {
+        let saved = BranchHistory {
             events: state.events.clone(),
             entries: state.entry_history.clone(),
             recorder: recorder.clone(),
         };
-        let new = self.left.remove(&branch).unwrap_or_else(|| told.clone().until(at_us));
-        self.left.insert(std::mem::replace(&mut self.present, branch), told);
+        let new = self.inactive.remove(&branch).unwrap_or_else(|| saved.clone().until(at_us));
+        self.inactive.insert(std::mem::replace(&mut self.current, branch), saved);
         state.events = new.events;
         state.entry_history = new.entries;
         *recorder = new.recorder;

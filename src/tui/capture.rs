@@ -71,15 +71,15 @@ pub fn text(buffer: &Buffer) -> String {
     rows(buffer).map(|runs| line(runs).trim_end().to_owned() + "\n").collect()
 }
 
-/// Returns the SGR parameters for `color`. `more` is 0 for a foreground and 10 for a background.
-fn sgr(color: Color, more: u8) -> String {
+/// Returns the SGR parameters for `color`. `offset` is 0 for a foreground and 10 for a background.
+fn sgr(color: Color, offset: u8) -> String {
     match color {
         Color::Reset => String::new(),
-        Color::Rgb(r, g, b) => format!(";{};2;{r};{g};{b}", 38 + more),
-        Color::Indexed(number) => format!(";{};5;{number}", 38 + more),
+        Color::Rgb(r, g, b) => format!(";{};2;{r};{g};{b}", 38 + offset),
+        Color::Indexed(number) => format!(";{};5;{number}", 38 + offset),
         named => color::ansi_number(named).map_or_else(String::new, |place| {
             let first = if place < 8 { 30 + place } else { 82 + place };
-            format!(";{}", first + more)
+            format!(";{}", first + offset)
         }),
     }
 }
@@ -134,9 +134,9 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
     let mut backgrounds = Vec::new();
     let mut texts = Vec::new();
     let colors = |run: &Run| {
-        let ink = hex(run.colors.0, DEFAULT_COLORS.0);
-        let paper = hex(run.colors.1, DEFAULT_COLORS.1);
-        if run.modifier.contains(Modifier::REVERSED) { (paper, ink) } else { (ink, paper) }
+        let foreground = hex(run.colors.0, DEFAULT_COLORS.0);
+        let background = hex(run.colors.1, DEFAULT_COLORS.1);
+        if run.modifier.contains(Modifier::REVERSED) { (background, foreground) } else { (foreground, background) }
     };
     let size = |cells: u16| f64::from(cells) * CELL.0;
     for (row, runs) in rows(buffer).enumerate() {
@@ -144,11 +144,11 @@ pub(super) fn svg_elements(buffer: &Buffer) -> [Vec<String>; 2] {
         for band in runs.chunk_by(|one, next| colors(one).1 == colors(next).1) {
             let x = size(band[0].column - buffer.area.x);
             let width = size(band.iter().map(|run| run.cells).sum());
-            let paper = colors(&band[0]).1;
+            let background = colors(&band[0]).1;
             let height = CELL.1;
-            if paper != hex(Color::Reset, DEFAULT_COLORS.1) {
+            if background != hex(Color::Reset, DEFAULT_COLORS.1) {
                 backgrounds.push(format!(
-                    "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height}\" fill=\"{paper}\" shape-rendering=\"crispEdges\"/>\n"
+                    "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height}\" fill=\"{background}\" shape-rendering=\"crispEdges\"/>\n"
                 ));
             }
         }
@@ -181,7 +181,7 @@ fn svg_attributes(modifier: Modifier) -> String {
         (Modifier::ITALIC, " font-style=\"italic\""),
         (Modifier::UNDERLINED, " text-decoration=\"underline\""),
     ];
-    looks.iter().filter(|(one, _)| modifier.contains(*one)).map(|(_, look)| *look).collect()
+    looks.iter().filter(|(one, _)| modifier.contains(*one)).map(|(_, attribute)| *attribute).collect()
 }
 
 /// An off-screen buffer for rendering recordings.
@@ -194,7 +194,7 @@ pub struct Canvas {
 impl Canvas {
     /// Creates a canvas of the given size, with the theme and glyphs from `options`.
     pub fn new(options: &TuiOptions, (width, height): (u16, u16)) -> Result<Self, TuiError> {
-        let theme = CurrentTheme::new(options)?.colours;
+        let theme = CurrentTheme::new(options)?.active;
         let mut state = State::new(Arc::default(), replay::CAPABILITIES);
         state.display.set_ascii(options.ascii || theme.ascii.unwrap_or(false));
         state.display.set_animated(options.motion);

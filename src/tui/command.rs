@@ -47,9 +47,9 @@ pub fn line(grammar: Grammar, operation: &Operation) -> String {
 pub fn usage(grammar: Grammar, line: &str) -> Option<(&'static str, Cow<'static, str>)> {
     let typed = line.trim_start().to_lowercase();
     let word = typed.split_whitespace().next()?;
-    let begins = |how: &str| how.starts_with(typed.trim_end()) && !typed.trim_end().is_empty();
-    let same_word = |how: &str| how.split([' ', '|']).next().is_some_and(|first| first.starts_with(word));
-    grammar.help().find(|(how, _)| begins(how)).or_else(|| grammar.help().find(|(how, _)| same_word(how)))
+    let begins = |syntax: &str| syntax.starts_with(typed.trim_end()) && !typed.trim_end().is_empty();
+    let same_word = |syntax: &str| syntax.split([' ', '|']).next().is_some_and(|first| first.starts_with(word));
+    grammar.help().find(|(syntax, _)| begins(syntax)).or_else(|| grammar.help().find(|(syntax, _)| same_word(syntax)))
 }
 
 /// Returns the sanitized forecast for a command line, or the reason why it would be refused.
@@ -61,8 +61,8 @@ pub fn forecast(
     line: &str,
 ) -> Option<Result<String, String>> {
     let operation = grammar.parse(line).ok()?;
-    if let Can::No(why) = policy::can(&operation, &capabilities) {
-        return Some(Err(why.to_owned()));
+    if let Can::No(reason) = policy::can(&operation, &capabilities) {
+        return Some(Err(reason.to_owned()));
     }
     let expected =
         insight::forecast(view, &operation).map(|it| sanitize(&insight::forecast_in_short(&it))).unwrap_or_default();

@@ -16,81 +16,81 @@ pub const AUTO: &str = "auto";
 /// The theme in use, and how it was chosen.
 #[derive(Debug)]
 pub struct CurrentTheme {
-    pub colours: Theme,
+    pub active: Theme,
     /// The theme name given in the options.
-    asked: String,
+    requested: String,
     /// The name or path from which the active theme was loaded.
-    used: String,
-    folders: Vec<PathBuf>,
+    source: String,
+    dirs: Vec<PathBuf>,
     depth: Depth,
     /// The modification times of the theme's files.
-    written: Vec<Option<SystemTime>>,
+    modified: Vec<Option<SystemTime>>,
 }
 
 impl CurrentTheme {
     pub fn new(options: &TuiOptions) -> Result<Self, ThemeError> {
-        let look = |name: &str| std::env::var(name).ok();
-        let depth = options.depth.unwrap_or_else(|| Depth::detect(look));
-        let asked = options.theme.clone();
-        let folders = options.theme_folders.clone();
-        let mut made = Self {
-            colours: Theme::plain(),
-            asked: asked.clone(),
-            used: asked.clone(),
-            folders,
+        let env_var = |name: &str| std::env::var(name).ok();
+        let depth = options.depth.unwrap_or_else(|| Depth::detect(env_var));
+        let requested = options.theme.clone();
+        let dirs = options.theme_folders.clone();
+        let mut created = Self {
+            active: Theme::plain(),
+            requested: requested.clone(),
+            source: requested.clone(),
+            dirs,
             depth,
-            written: Vec::new(),
+            modified: Vec::new(),
         };
-        let background = look("COLORFGBG").and_then(|colors| parse_colorfgbg(&colors));
-        let first = if asked == AUTO { theme_for_background(background) } else { &asked };
-        made.take(first)?;
-        Ok(made)
+        let background = env_var("COLORFGBG").and_then(|colors| parse_colorfgbg(&colors));
+        let first = if requested == AUTO { theme_for_background(background) } else { &requested };
+        created.load(first)?;
+        Ok(created)
     }
 
     /// Loads the named theme and makes it active.
-    fn take(&mut self, name: &str) -> Result<(), ThemeError> {
-        let folders: Vec<&Path> = self.folders.iter().map(PathBuf::as_path).collect();
-        self.colours = Theme::load(name, &folders, self.depth)?;
-        name.clone_into(&mut self.used);
-        self.written = self.last_written();
+    fn load(&mut self, name: &str) -> Result<(), ThemeError> {
+        let dirs: Vec<&Path> = self.dirs.iter().map(PathBuf::as_path).collect();
+        self.active = Theme::load(name, &dirs, self.depth)?;
+        name.clone_into(&mut self.source);
+        self.modified = self.modification_times();
         Ok(())
     }
 
-    fn last_written(&self) -> Vec<Option<SystemTime>> {
-        let written = |file: &PathBuf| std::fs::metadata(file).and_then(|facts| facts.modified()).ok();
-        self.colours.files.iter().map(written).collect()
+    fn modification_times(&self) -> Vec<Option<SystemTime>> {
+        let modified = |file: &PathBuf| std::fs::metadata(file).and_then(|fields| fields.modified()).ok();
+        self.active.files.iter().map(modified).collect()
     }
 
     /// Adapts the `auto` theme to the terminal's background. Returns whether the theme changed.
-    pub fn suit(&mut self, background: TerminalReply) -> bool {
-        let suiting = theme_for_background(Some(background));
-        self.asked == AUTO && self.used != suiting && self.take(suiting).is_ok()
+    pub fn adapt_to_background(&mut self, background: TerminalReply) -> bool {
+        let name = theme_for_background(Some(background));
+        self.requested == AUTO && self.source != name && self.load(name).is_ok()
     }
 
     /// Cycles through the configured theme, the user's themes and the built-in themes.
     pub fn next(&mut self) {
-        let mut names: Vec<String> = Vec::from_iter((self.asked != AUTO).then(|| self.asked.clone()));
-        let own = self.folders.iter().flat_map(|folder| theme::names_in(folder));
+        let mut names: Vec<String> = Vec::from_iter((self.requested != AUTO).then(|| self.requested.clone()));
+        let own = self.dirs.iter().flat_map(|dir| theme::names_in(dir));
         for name in own.chain(BUILT_IN.iter().map(|(name, _)| (*name).to_owned())) {
             if !names.contains(&name) {
                 names.push(name);
             }
         }
-        let here = names.iter().position(|name| *name == self.used).unwrap_or(names.len() - 1);
+        let here = names.iter().position(|name| *name == self.source).unwrap_or(names.len() - 1);
         // Skip themes that fail to load.
-        let _ = (1..=names.len()).find(|by| self.take(&names[(here + by) % names.len()]).is_ok());
+        let _ = (1..=names.len()).find(|by| self.load(&names[(here + by) % names.len()]).is_ok());
     }
 
     /// Reloads the theme if one of its files has changed. Returns `None` if none has.
-    pub fn read_again(&mut self) -> Option<Result<(), ThemeError>> {
-        let written = self.last_written();
-        if written == self.written {
+    pub fn reload(&mut self) -> Option<Result<(), ThemeError>> {
+        let modified = self.modification_times();
+        if modified == self.modified {
             return None;
         }
         // Store the times even if loading fails, so that the error is reported only once.
-        self.written = written;
-        let used = self.used.clone();
-        Some(self.take(&used))
+        self.modified = modified;
+        let source = self.source.clone();
+        Some(self.load(&source))
     }
 }
 

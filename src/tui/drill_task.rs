@@ -45,23 +45,23 @@ impl DrillTask {
     }
 
     /// Starts a drill, unless one is already running.
-    pub(super) fn start(&mut self, wish: DrillRequest) {
-        let drill = catalog::text(wish.name).and_then(|text| file::parse(text).ok());
+    pub(super) fn start(&mut self, request: DrillRequest) {
+        let drill = catalog::text(request.name).and_then(|text| file::parse(text).ok());
         let Some(mut drill) = drill.filter(|_| self.running.is_none()) else { return };
-        drill.steps.iter_mut().for_each(|step| step.manual |= wish.pauses);
-        let (told, progress) = watch::channel(DrillProgress::default());
+        drill.steps.iter_mut().for_each(|step| step.manual |= request.pauses);
+        let (progress_sender, progress) = watch::channel(DrillProgress::default());
         let abort = Arc::new(Notify::new());
         let lines = broadcast::Sender::new(4);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let settings = DrillSettings {
             seed: now >> 20,
             run: now,
-            reason: format!("drill {}, run from the dashboard", wish.name),
-            confirmed: wish.confirmed,
+            reason: format!("drill {}, run from the dashboard", request.name),
+            confirmed: request.confirmed,
             patience: REQUEST_TIMEOUT,
             lines: Some(lines.clone()),
             recorder: None,
-            progress: Some(Arc::new(told)),
+            progress: Some(Arc::new(progress_sender)),
             ..DrillSettings::default()
         };
         let session = self.session.open();
@@ -73,10 +73,9 @@ impl DrillTask {
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
             let verdict = report.verdict;
             let lines = text::brief(&report);
-            let suite = SuiteReport::new(wish.name.to_owned(), vec![report]);
-            let folder =
-                write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
-            DrillResult { verdict, lines, folder: folder.map(|folder| folder.display().to_string()) }
+            let suite = SuiteReport::new(request.name.to_owned(), vec![report]);
+            let dir = write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
+            DrillResult { verdict, lines, report_dir: dir.map(|dir| dir.display().to_string()) }
         });
         self.running = Some(Running { task, progress, abort, lines });
     }
@@ -107,7 +106,7 @@ impl DrillTask {
                 let failed = |error: tokio::task::JoinError| DrillResult {
                     verdict: crate::drill::DrillVerdict::Inconclusive,
                     lines: vec![format!("the drill failed: {error}")],
-                    folder: Err("there is no report".to_owned()),
+                    report_dir: Err("there is no report".to_owned()),
                 };
                 DrillUpdate::Ended(ended.unwrap_or_else(failed))
             }

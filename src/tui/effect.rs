@@ -31,7 +31,7 @@ pub enum Effect {
     /// Move within the history, entering replay mode if necessary.
     Replay(Seek),
     /// Leave replay mode, and resume the simulation from the displayed moment.
-    GoOnFromHere,
+    BranchFromReplay,
     /// Leave replay mode, stop the drill and the load, and heal all faults.
     StopAll,
     /// Append a record to the session's recording.

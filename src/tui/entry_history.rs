@@ -78,7 +78,7 @@ impl EntryHistory {
         command
     }
 
-    fn note_uncommitted(&mut self, view: &ClusterView) {
+    fn track_uncommitted(&mut self, view: &ClusterView) {
         for node in &view.nodes {
             let is_committed = |entry: &LogEntry| {
                 Some(entry.position.index) <= node.commit
@@ -100,7 +100,7 @@ impl EntryHistory {
 
     /// Records the replication progress from the leader's report.
     pub fn reported(&mut self, view: &ClusterView) {
-        self.note_uncommitted(view);
+        self.track_uncommitted(view);
         let Some((leader, status, own)) = view.leader().and_then(|it| Some((it, it.status()?, it.own.as_ref()?)))
         else {
             return;

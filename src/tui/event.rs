@@ -112,7 +112,7 @@ impl Key {
 
     /// Returns whether ordinary terminals can send this key distinctly from all other keys.
     #[must_use]
-    pub fn can_arrive(self) -> bool {
+    pub fn is_distinguishable(self) -> bool {
         match self.code {
             KeyCode::Char(c) if self.ctrl => matches!(c, 'a'..='z' | ' ' | '4'..='7') && !matches!(c, 'i' | 'm'),
             // Alt is sent as ESC, and ESC followed by one of these characters starts a control

@@ -42,9 +42,9 @@ impl EventLine {
     /// Creates a line for the answer to an operation. `text` must be sanitized.
     #[must_use]
     pub fn answer(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone, is_milestone: bool) -> Self {
-        let asked = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
+        let summary = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
         Self {
-            milestone: is_milestone.then(|| format!("you: {asked}")),
+            milestone: is_milestone.then(|| format!("you: {summary}")),
             serial: 0,
             at_us,
             unix_us,
@@ -72,7 +72,7 @@ pub enum Routine {
 impl Routine {
     /// Returns whether the event is part of normal operation.
     #[must_use]
-    pub const fn is_work(self) -> bool {
+    pub const fn is_normal_work(self) -> bool {
         matches!(self, Self::Committed | Self::Applied)
     }
 }
@@ -118,23 +118,23 @@ impl EventLog {
     /// event came in between.
     pub fn push(&mut self, line: EventLine) {
         if let Some(routine) = line.routine {
-            let within = if routine.is_work() { MERGE_WINDOW_US } else { ELECTION_MERGE_WINDOW_US };
+            let within = if routine.is_normal_work() { MERGE_WINDOW_US } else { ELECTION_MERGE_WINDOW_US };
             let joins = |earlier: &&mut EventLine| {
                 earlier.routine == line.routine
                     && earlier.node == line.node
                     && line.at_us.saturating_sub(earlier.last_us) < within
             };
             let passes = |earlier: &&mut EventLine| {
-                earlier.routine.is_some_and(|earlier| earlier.is_work() || !routine.is_work())
+                earlier.routine.is_some_and(|earlier| earlier.is_normal_work() || !routine.is_normal_work())
             };
-            let most = if routine.is_work() { 2 } else { MERGE_LOOKBACK };
-            let recent = self.lines.iter_mut().rev().take_while(passes).take(most);
+            let max = if routine.is_normal_work() { 2 } else { MERGE_LOOKBACK };
+            let recent = self.lines.iter_mut().rev().take_while(passes).take(max);
             if let Some(earlier) = recent.into_iter().find(joins) {
                 earlier.times = earlier.times + 1;
                 earlier.last_us = line.at_us;
                 // Commits and applies show the latest event. Other lines keep their first text and
                 // time, which preserves their order.
-                if routine.is_work() {
+                if routine.is_normal_work() {
                     *earlier = EventLine { serial: earlier.serial, times: earlier.times, ..line };
                 }
                 return;
@@ -159,8 +159,8 @@ impl EventLog {
         let known = self.lines.iter().take_while(|line| line.earlier).count();
         let first = self.lines.get(known).map_or(self.next_serial, |line| line.serial);
         self.lines.drain(..known);
-        let room = MAX_EVENTS.saturating_sub(self.lines.len());
-        for line in earlier.into_iter().rev().take(room) {
+        let available = MAX_EVENTS.saturating_sub(self.lines.len());
+        for line in earlier.into_iter().rev().take(available) {
             self.lines.push_front(line);
         }
         let now = self.lines.iter().take_while(|line| line.earlier).count() as u64;

@@ -202,15 +202,15 @@ impl Glyphs {
 /// `TERM` prefixes of terminals that are limited to ASCII or to a 256-character font.
 const PLAIN_TERMINALS: [&str; 7] = ["vt", "ansi", "linux", "cons25", "sun", "wy", "pcansi"];
 
-/// Returns whether the locale uses UTF-8 and the terminal supports Unicode. `look` reads an
+/// Returns whether the locale uses UTF-8 and the terminal supports Unicode. `env_var` reads an
 /// environment variable.
 #[must_use]
-pub fn has_unicode(look: impl Fn(&str) -> Option<String>) -> bool {
-    let term = look("TERM").unwrap_or_default();
+pub fn has_unicode(env_var: impl Fn(&str) -> Option<String>) -> bool {
+    let term = env_var("TERM").unwrap_or_default();
     if PLAIN_TERMINALS.iter().any(|plain| term.starts_with(plain)) {
         return false;
     }
-    let set = |name: &&str| look(name).filter(|value| !value.is_empty());
+    let set = |name: &&str| env_var(name).filter(|value| !value.is_empty());
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].iter().find_map(set).unwrap_or_default();
     let locale = locale.to_ascii_lowercase();
     locale.contains("utf-8") || locale.contains("utf8")

@@ -68,28 +68,28 @@ enum ParseState {
 /// An incremental parser for terminal input.
 #[derive(Debug, Default)]
 pub struct InputParser {
-    within: ParseState,
+    state: ParseState,
     begun_ms: u64,
     last_ms: u64,
     /// When a lone ESC was last reported as the Esc key.
     escaped_ms: Option<u64>,
     /// A byte that may start a sequence, and is reported as a key if nothing follows.
-    maybe: Option<u8>,
+    ambiguous_key: Option<u8>,
     /// Whether replies to the startup queries are still expected.
-    asked: bool,
+    expects_replies: bool,
 }
 
 impl InputParser {
     /// Creates a parser that expects replies to the startup queries, including a cursor position
     /// report.
     #[must_use]
-    pub fn of_asked() -> Self {
-        Self { asked: true, ..Self::default() }
+    pub fn expecting_replies() -> Self {
+        Self { expects_replies: true, ..Self::default() }
     }
 
     /// Parses bytes that arrived at `now_ms`, and appends the resulting events to `events`.
     pub fn read(&mut self, bytes: &[u8], now_ms: u64, events: &mut Vec<UiEvent>) {
-        self.pass(now_ms, events);
+        self.expire(now_ms, events);
         for byte in bytes {
             self.last_ms = now_ms;
             self.take(*byte, now_ms, events);
@@ -99,22 +99,22 @@ impl InputParser {
     /// Returns when the current sequence times out, unless more bytes arrive.
     #[must_use]
     pub fn due_ms(&self) -> Option<u64> {
-        match self.within {
+        match self.state {
             ParseState::Nothing => None,
             ParseState::Escape | ParseState::TwoEscapes => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
-            _ if self.maybe.is_some() => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
+            _ if self.ambiguous_key.is_some() => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
             ParseState::Paste(_) => Some(self.last_ms + PASTE_IDLE_MS),
             _ => Some((self.last_ms + SEQUENCE_IDLE_MS).min(self.begun_ms + SEQUENCE_TIMEOUT_MS)),
         }
     }
 
     /// Ends the current sequence if it has timed out.
-    pub fn pass(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
+    pub fn expire(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
         if self.due_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return;
         }
-        let within = std::mem::take(&mut self.within);
-        match (self.maybe.take(), within) {
+        let state = std::mem::take(&mut self.state);
+        match (self.ambiguous_key.take(), state) {
             (Some(byte), _) => events.push(key(KeyCode::Char(char::from(byte)))),
             (None, ParseState::TwoEscapes) => {
                 self.escaped_ms = Some(now_ms);
@@ -129,15 +129,15 @@ impl InputParser {
         }
     }
 
-    fn begin(&mut self, within: ParseState, now_ms: u64) {
-        self.within = within;
+    fn begin(&mut self, state: ParseState, now_ms: u64) {
+        self.state = state;
         self.begun_ms = now_ms;
     }
 
     fn take(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         // Another byte has arrived, so the ambiguous byte was part of a sequence.
-        self.maybe = None;
-        match std::mem::take(&mut self.within) {
+        self.ambiguous_key = None;
+        match std::mem::take(&mut self.state) {
             ParseState::Nothing => self.first(byte, now_ms, events),
             ParseState::Character { left, mut bytes } => {
                 if byte & 0xc0 != 0x80 {
@@ -145,7 +145,7 @@ impl InputParser {
                 }
                 bytes.push(byte);
                 if left > 1 {
-                    self.within = ParseState::Character { left: left - 1, bytes };
+                    self.state = ParseState::Character { left: left - 1, bytes };
                 } else if let Some(c) = str::from_utf8(&bytes).ok().and_then(|text| text.chars().next()) {
                     match c {
                         // These are C1 control codes, encoded as UTF-8.
@@ -158,27 +158,27 @@ impl InputParser {
             ParseState::TwoEscapes => self.after_two_escapes(byte, now_ms, events),
             ParseState::Csi(bytes) => self.csi(bytes, byte, now_ms, events),
             // Konsole and old GNOME terminals put modifiers here: `ESC O 2 P`.
-            ParseState::Ss3 if byte.is_ascii_digit() || byte == b';' => self.within = ParseState::Ss3,
+            ParseState::Ss3 if byte.is_ascii_digit() || byte == b';' => self.state = ParseState::Ss3,
             ParseState::Ss3 => events.extend(match byte {
                 b'P'..=b'S' => Some(key(KeyCode::F(1 + byte - b'P'))),
                 b'M' => Some(key(KeyCode::Enter)),
                 byte => arrow(byte).map(key),
             }),
             ParseState::Mouse(left) => {
-                self.within = if left > 1 { ParseState::Mouse(left - 1) } else { ParseState::Nothing }
+                self.state = if left > 1 { ParseState::Mouse(left - 1) } else { ParseState::Nothing }
             }
             ParseState::Text { escaped, mut text } => match byte {
                 0x18 | 0x1a => {}
                 0x07 => events.extend(parse_control_string(&text)),
                 b'\\' if escaped => events.extend(parse_control_string(&text)),
-                ESC => self.within = ParseState::Text { escaped: true, text },
+                ESC => self.state = ParseState::Text { escaped: true, text },
                 // The text was cut off by another sequence.
-                byte if escaped && self.introduce(byte, now_ms) => {}
+                byte if escaped && self.start_sequence(byte, now_ms) => {}
                 _ => {
                     if text.len() < TEXT_MAX {
                         text.push(byte);
                     }
-                    self.within = ParseState::Text { escaped: false, text };
+                    self.state = ParseState::Text { escaped: false, text };
                 }
             },
             ParseState::Paste(mut text) => {
@@ -190,7 +190,7 @@ impl InputParser {
                     if text.len() > PASTE_MAX + PASTE_END.len() {
                         text.remove(PASTE_MAX);
                     }
-                    self.within = ParseState::Paste(text);
+                    self.state = ParseState::Paste(text);
                 }
             }
         }
@@ -201,7 +201,7 @@ impl InputParser {
             ESC => self.begin(ParseState::TwoEscapes, now_ms),
             // The Linux console sends Shift-Tab as ESC followed by Tab.
             b'\t' => events.push(key(KeyCode::BackTab)),
-            _ if self.introduce(byte, now_ms) => {}
+            _ if self.start_sequence(byte, now_ms) => {}
             _ => {
                 // ESC followed by a character means Alt with that character.
                 let before = events.len();
@@ -223,10 +223,10 @@ impl InputParser {
     /// Handles a byte outside any sequence.
     fn first(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
         let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
-        if late && self.introduce(byte, now_ms) {
+        if late && self.start_sequence(byte, now_ms) {
             // This is either a key pressed after Esc, or the rest of a slow sequence. Among the
             // bytes that start a sequence, only `P` is also a bound key.
-            self.maybe = (byte == b'P').then_some(byte);
+            self.ambiguous_key = (byte == b'P').then_some(byte);
             return;
         }
         match byte {
@@ -254,19 +254,19 @@ impl InputParser {
 
     /// Handles a C1 control code, which is equivalent to ESC followed by `byte - 0x40`.
     fn control(&mut self, byte: u8, now_ms: u64) {
-        self.introduce(byte - 0x40, now_ms);
+        self.start_sequence(byte - 0x40, now_ms);
     }
 
     /// Starts the sequence that `byte` introduces after ESC. Returns `false` if there is no such
     /// sequence.
-    fn introduce(&mut self, byte: u8, now_ms: u64) -> bool {
-        let within = match byte {
+    fn start_sequence(&mut self, byte: u8, now_ms: u64) -> bool {
+        let state = match byte {
             b'[' => ParseState::Csi(Vec::new()),
             b'O' => ParseState::Ss3,
             b']' | b'P' | b'X' | b'^' | b'_' => ParseState::Text { escaped: false, text: vec![byte] },
             _ => return false,
         };
-        self.begin(within, now_ms);
+        self.begin(state, now_ms);
         true
     }
 
@@ -279,18 +279,18 @@ impl InputParser {
             // end.
             b'$' if bytes[..bytes.len() - 1].iter().all(u8::is_ascii_digit) => {}
             // The function keys of the Linux console: `ESC [ [ A`.
-            b'[' if bytes.len() == 1 => self.within = ParseState::Csi(bytes),
+            b'[' if bytes.len() == 1 => self.state = ParseState::Csi(bytes),
             b'A'..=b'E' if bytes == [b'[', byte] => events.push(key(KeyCode::F(1 + byte - b'A'))),
-            b'M' if bytes.len() == 1 => self.within = ParseState::Mouse(3),
+            b'M' if bytes.len() == 1 => self.state = ParseState::Mouse(3),
             b'~' if bytes == b"200~" => self.begin(ParseState::Paste(Vec::new()), now_ms),
-            0x40..=0x7e => match parse_csi_reply(&bytes).filter(|_| self.asked) {
-                Some(fact) => {
-                    self.asked = fact != TerminalReply::End;
-                    events.push(UiEvent::Terminal(fact));
+            0x40..=0x7e => match parse_csi_reply(&bytes).filter(|_| self.expects_replies) {
+                Some(reply) => {
+                    self.expects_replies = reply != TerminalReply::End;
+                    events.push(UiEvent::Terminal(reply));
                 }
                 None => events.extend(parse_csi_input(&bytes)),
             },
-            _ => self.within = ParseState::Csi(bytes),
+            _ => self.state = ParseState::Csi(bytes),
         }
     }
 }
@@ -412,7 +412,7 @@ pub enum TerminalReply {
     /// The terminal can buffer a frame until the frame is complete.
     SynchronizedOutput,
     /// Ambiguous-width symbols take two columns, so only ASCII output stays aligned.
-    WideSigns,
+    WideSymbols,
     /// No more replies will follow.
     End,
 }
@@ -423,8 +423,8 @@ pub fn parse_osc_reply(text: &[u8]) -> Option<TerminalReply> {
     let color = str::from_utf8(text).ok()?.strip_prefix("11;")?;
     let parts = color.strip_prefix("rgb:").or_else(|| color.strip_prefix("rgba:"))?;
     let mut parts = parts.split('/').map(|part| {
-        let most = 16_u32.checked_pow(u32::try_from(part.len()).ok()?)?.checked_sub(1).filter(|most| *most > 0)?;
-        Some(f64::from(u32::from_str_radix(part, 16).ok()?) / f64::from(most))
+        let max = 16_u32.checked_pow(u32::try_from(part.len()).ok()?)?.checked_sub(1).filter(|max| *max > 0)?;
+        Some(f64::from(u32::from_str_radix(part, 16).ok()?) / f64::from(max))
     });
     let (red, green, blue) = (parts.next()??, parts.next()??, parts.next()??);
     Some(TerminalReply::Background { is_light: 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.5 })
@@ -437,7 +437,7 @@ pub fn parse_csi_reply(bytes: &[u8]) -> Option<TerminalReply> {
         // Synchronized output is enabled, or can be enabled.
         b"?2026;1$y" | b"?2026;2$y" => Some(TerminalReply::SynchronizedOutput),
         // The cursor is in column 5, so each of the two test symbols took two columns.
-        b"1;5R" => Some(TerminalReply::WideSigns),
+        b"1;5R" => Some(TerminalReply::WideSymbols),
         [b'?', .., b'c'] => Some(TerminalReply::End),
         _ => None,
     }

@@ -53,21 +53,21 @@ impl Keymap {
         let mut map = Self::default();
         let mut changed: Vec<(usize, Vec<String>)> = Vec::new();
         for (name, keys) in changes {
-            let wrong = |why: String| ((*name).to_owned(), why);
+            let error = |reason: String| ((*name).to_owned(), reason);
             let Some(at) = TABLE.iter().position(|row| row.name == *name) else {
                 let names: Vec<_> = TABLE.iter().map(|row| row.name).collect();
-                let meant = nearest(name, &names).map(|meant| format!("did you mean `{meant}`?"));
-                let meant = meant.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
-                return Err(wrong(format!("unknown action `{}`: {meant}", sanitize_str(name))));
+                let suggestion = nearest(name, &names).map(|suggestion| format!("did you mean `{suggestion}`?"));
+                let suggestion = suggestion.unwrap_or_else(|| String::from("docs/reference/keys.md lists them"));
+                return Err(error(format!("unknown action `{}`: {suggestion}", sanitize_str(name))));
             };
-            let keys = keys.iter().map(|keys| normalize(keys)).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
+            let keys = keys.iter().map(|keys| normalize(keys)).collect::<Result<Vec<_>, _>>().map_err(error)?;
             let taken = changed.iter().find_map(|(other, theirs)| {
                 let key = keys.iter().find(|key| theirs.contains(key))?;
                 share_context(&TABLE[at], &TABLE[*other])
                     .then(|| format!("`{key}` is already bound to {}", TABLE[*other].name))
             });
-            if let Some(why) = taken {
-                return Err(wrong(why));
+            if let Some(reason) = taken {
+                return Err(error(reason));
             }
             changed.push((at, keys));
         }
@@ -92,7 +92,7 @@ impl Keymap {
         let continues = |long: &str, short: &str| long.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
         bindings.iter().filter(|binding| !row.keys.contains(&binding.as_ref())).find_map(|binding| {
             let keys: Vec<Key> = binding.split(' ').filter_map(|key| key.parse().ok()).collect();
-            if let Some(key) = keys.iter().find(|key| !key.can_arrive()) {
+            if let Some(key) = keys.iter().find(|key| !key.is_distinguishable()) {
                 return Some(format!("terminals cannot send `{key}` as a distinct key: choose another"));
             }
             if keys.first()?.is_text() && matches!(row.context, Context::Everywhere | Context::Prompt | Context::Form) {
@@ -149,9 +149,9 @@ impl Keymap {
     #[must_use]
     pub fn look_up(&self, context: Context, key: Key) -> KeyMatch {
         let wanted = key.to_string();
-        let is_typed = key.is_text() && matches!(context, Context::Prompt | Context::Form);
+        let is_typing = key.is_text() && matches!(context, Context::Prompt | Context::Form);
         let here = || {
-            self.rows().filter(|(row, _)| row.context == context || (row.context == Context::Everywhere && !is_typed))
+            self.rows().filter(|(row, _)| row.context == context || (row.context == Context::Everywhere && !is_typing))
         };
         if let Some((row, _)) = here().find(|(_, keys)| keys.iter().any(|keys| *keys == wanted)) {
             return KeyMatch::Action(row.action);

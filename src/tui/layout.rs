@@ -117,7 +117,7 @@ pub struct Areas {
     pub notice: Rect,
     pub nodes: Rect,
     /// The cluster diagram, which is above the node table or replaces it.
-    pub picture: Rect,
+    pub diagram: Rect,
     pub log: Rect,
     /// The list of entries below the zoomed log.
     pub contents: Rect,
@@ -155,7 +155,7 @@ pub fn areas(width: u16, height: u16, state: &State) -> Areas {
         tour: none,
         notice: none,
         nodes: none,
-        picture: none,
+        diagram: none,
         log: none,
         contents: none,
         headline: none,
@@ -244,29 +244,29 @@ impl Areas {
         let width = self.body.width;
         if self.class == SizeClass::Single || state.layout.is_zoomed {
             let shows_picture = state.layout.shows_diagram && state.layout.focus == Pane::Nodes;
-            *if shows_picture { &mut self.picture } else { self.pane_mut(state.layout.focus) } = body;
+            *if shows_picture { &mut self.diagram } else { self.pane_mut(state.layout.focus) } = body;
             if self.class == SizeClass::Full && !shows_picture {
                 self.enlarge(state);
             }
             return;
         }
         if state.layout.shows_diagram && fits_diagram_and_table(width, height, state) {
-            return self.below_picture(state);
+            return self.place_below_diagram(state);
         }
         let (nodes, log) = upper_rows(state, body.height, if self.boxed { 2 } else { 1 });
         [self.nodes, self.log, self.events] = split_rows(body, [Length(nodes), Length(log), Fill(1)]);
         let bottom = self.events;
         if state.layout.shows_diagram {
-            self.picture = self.nodes;
+            self.diagram = self.nodes;
             self.nodes = Rect::ZERO;
         } else if width >= DETAIL.0 && height >= DETAIL.1 && bottom.height >= DETAIL_ROWS {
             let wide = width >= SIDE.0 && height >= SIDE.1;
             let count = u16::try_from(state.view.nodes.len()).unwrap_or(u16::MAX);
             let panels = (count.saturating_add(8)).clamp(DETAIL_FULL, 20);
             if wide && bottom.height >= panels + EVENTS_BELOW {
-                self.above_events(bottom, panels);
+                self.place_above_events(bottom, panels);
             } else {
-                self.beside_events(bottom, wide);
+                self.place_beside_events(bottom, wide);
             }
         }
     }
@@ -274,7 +274,7 @@ impl Areas {
     /// Puts the tour below the first pane, from where it can point up at the nodes and down at the
     /// log.
     fn insert_tour(&mut self, rows: u16) {
-        let first = [self.picture, self.nodes].into_iter().find(|pane| !pane.is_empty());
+        let first = [self.diagram, self.nodes].into_iter().find(|pane| !pane.is_empty());
         self.tour = Rect { y: first.map_or(self.body.y, Rect::bottom), height: rows, ..self.body };
         let Self { nodes, log, contents, headline, events, detail, leader, side, tour, .. } = self;
         for pane in [nodes, log, contents, headline, events, detail, leader, side] {
@@ -301,29 +301,29 @@ impl Areas {
         let [headline, panels] = split_rows(rest, [Length(headline), Fill(1)]);
         self.headline = headline;
         let beside = (panels.width / 50).clamp(1, 3);
-        let edge = |place: u16| if place == beside { panels.width } else { panels.width / beside * place };
-        for (place, panel) in (0..beside).zip([&mut self.detail, &mut self.leader, &mut self.side]) {
-            *panel = Rect { x: edge(place), width: edge(place + 1) - edge(place), ..panels };
+        let edge = |index: u16| if index == beside { panels.width } else { panels.width / beside * index };
+        for (index, panel) in (0..beside).zip([&mut self.detail, &mut self.leader, &mut self.side]) {
+            *panel = Rect { x: edge(index), width: edge(index + 1) - edge(index), ..panels };
         }
     }
 
     /// Stacks the diagram, the node table with the log beside it, and the events.
-    fn below_picture(&mut self, state: &State) {
+    fn place_below_diagram(&mut self, state: &State) {
         let body = self.body;
         let table = table_rows(state);
-        let picture = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
+        let diagram = (body.height - table).saturating_sub(EVENTS_ROWS.1).clamp(DIAGRAM_ROWS.0, DIAGRAM_ROWS.1);
         let index = digits(log_end(state));
         let wider = [3, 6, 7].iter().map(|heading| index.saturating_sub(*heading)).sum::<u16>();
         let needed = TABLE_COLUMNS + name_width(state).saturating_sub(2) + wider;
         let is_normal = state.panels.nodes.columns().is_empty() && !state.view.is_polled();
         let left = if is_normal { needed } else { needed.max(body.width / 2) }.min(body.width);
         self.is_joined = !state.view.is_polled();
-        [self.picture, self.nodes, self.events] = split_rows(body, [Length(picture), Length(table), Fill(1)]);
+        [self.diagram, self.nodes, self.events] = split_rows(body, [Length(diagram), Length(table), Fill(1)]);
         [self.nodes, self.log] = split_columns(self.nodes, [Length(left), Fill(1)]);
     }
 
     /// Places a row of panels above the events, for large screens.
-    fn above_events(&mut self, bottom: Rect, panels: u16) {
+    fn place_above_events(&mut self, bottom: Rect, panels: u16) {
         let [band, events] = split_rows(bottom, [Length(panels), Fill(1)]);
         let detail = (band.width * 27 / 100).clamp(46, 60);
         [self.detail, self.leader, self.side] = split_columns(band, [Length(detail), Length(detail), Fill(1)]);
@@ -331,7 +331,7 @@ impl Areas {
     }
 
     /// Places one or two columns of panels to the right of the events.
-    fn beside_events(&mut self, bottom: Rect, wide: bool) {
+    fn place_beside_events(&mut self, bottom: Rect, wide: bool) {
         let width = bottom.width;
         let side = if wide { (width / 5).clamp(36, 48) } else { 0 };
         let detail = if wide { (width / 4).clamp(48, 60) } else { (width * 2 / 5).clamp(44, 52) };
@@ -375,15 +375,15 @@ impl Areas {
 
     /// Returns the width of the node labels in the log pane, or 0 if the adjacent table shows them.
     #[must_use]
-    pub fn log_label(&self, state: &State) -> u16 {
+    pub fn log_label_width(&self, state: &State) -> u16 {
         if self.is_joined { 0 } else { name_width(state) + 4 }
     }
 
     /// Returns the width available for log cells.
     #[must_use]
-    pub fn log_room(&self, state: &State) -> u16 {
+    pub fn log_cells_width(&self, state: &State) -> u16 {
         // Reserve one column after the last cell for the overflow marker.
-        self.inner(self.log).width.saturating_sub(self.log_label(state) + 1)
+        self.inner(self.log).width.saturating_sub(self.log_label_width(state) + 1)
     }
 }
 

@@ -10,18 +10,23 @@ use crate::util::units::duration;
 /// Returns the event in plain words, if it is a milestone. `dropped` is the first command among the
 /// entries that the event removes.
 #[must_use]
-pub fn describe(view: &ClusterView, happened: &ClusterEvent, sentence: &str, dropped: Option<&str>) -> Option<String> {
-    match &happened.what {
+pub fn describe(
+    view: &ClusterView,
+    cluster_event: &ClusterEvent,
+    message: &str,
+    dropped: Option<&str>,
+) -> Option<String> {
+    match &cluster_event.what {
         ClusterEventKind::Node { node, event } => describe_node_event(view, *node, event, dropped).or_else(|| {
-            let is_notable = is_notable(&event.kind) || narrate::severity(happened) == Severity::Error;
-            is_notable.then(|| without_reference(sentence).to_owned())
+            let is_notable = is_notable(&event.kind) || narrate::severity(cluster_event) == Severity::Error;
+            is_notable.then(|| without_reference(message).to_owned())
         }),
         ClusterEventKind::RunState { .. } | ClusterEventKind::Note { .. } | ClusterEventKind::Polled { .. } => {
-            Some(sentence.to_owned())
+            Some(message.to_owned())
         }
         // Skip pace changes and pauses, which the header shows. The other clock events are
         // simulation breakpoints.
-        ClusterEventKind::Clock { what } => (!narrate::is_clock_setting(what)).then(|| sentence.to_owned()),
+        ClusterEventKind::Clock { what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
         ClusterEventKind::Faults { what } => Some(narrate::safe(what)),
         ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.for_us))),
         ClusterEventKind::Applied { .. } | ClusterEventKind::Dropped { .. } | ClusterEventKind::Forecast { .. } => None,
@@ -72,9 +77,9 @@ fn is_notable(kind: &EventKind) -> bool {
 }
 
 /// Removes a trailing citation of the Raft paper or thesis.
-fn without_reference(sentence: &str) -> &str {
+fn without_reference(message: &str) -> &str {
     let is_reference = |(_, end): &(&str, &str)| end.starts_with('§') || end.starts_with("thesis");
-    sentence.rsplit_once(" (").filter(is_reference).map_or(sentence, |(start, _)| start)
+    message.rsplit_once(" (").filter(is_reference).map_or(message, |(start, _)| start)
 }
 
 /// Returns whether an answer only repeats what an event or the header shows.

@@ -51,7 +51,7 @@ pub struct Replay {
     recording: Recording,
     /// All events of the recording.
     events: EventLog,
-    told: EntryHistory,
+    entry_history: EntryHistory,
     past: Arc<Past>,
     /// The layouts of a file, each with the time from which it was shown.
     layouts: Vec<(u64, RecordedLayout)>,
@@ -61,7 +61,7 @@ pub struct Replay {
     /// The index of the block that is decoded in `records`.
     block: usize,
     records: Vec<Recorded>,
-    over: usize,
+    played: usize,
     position: Position,
 }
 
@@ -70,8 +70,8 @@ impl Replay {
     #[must_use]
     pub fn of_session(state: &State, recording: Recording) -> Self {
         let events = state.events.clone();
-        let told = state.entry_history.clone();
-        Self::new(recording, events, told, Arc::clone(&state.view.past), true)
+        let entry_history = state.entry_history.clone();
+        Self::new(recording, events, entry_history, Arc::clone(&state.view.past), true)
     }
 
     /// Creates a replay of a recording from a file, positioned at its start.
@@ -92,15 +92,21 @@ impl Replay {
             }
             apply_record(&mut state, &mut history, recorded.record);
         }
-        let State { events, entry_history: told, view, .. } = state;
-        let mut replay = Self::new(recording, events, told, Arc::clone(&view.past), false);
+        let State { events, entry_history, view, .. } = state;
+        let mut replay = Self::new(recording, events, entry_history, Arc::clone(&view.past), false);
         replay.layouts = layouts;
         replay.changes_ms = changes_ms;
         replay.seek(Seek::First);
         replay
     }
 
-    fn new(recording: Recording, events: EventLog, told: EntryHistory, past: Arc<Past>, is_live: bool) -> Self {
+    fn new(
+        recording: Recording,
+        events: EventLog,
+        entry_history: EntryHistory,
+        past: Arc<Past>,
+        is_live: bool,
+    ) -> Self {
         let (first_ms, last_ms) = recording.span_ms();
         let last_us = recording.blocks.last().map_or(0, |block| block.last_us);
         let position =
@@ -108,17 +114,17 @@ impl Replay {
         let mut replay = Self {
             recording,
             events,
-            told,
+            entry_history,
             past,
             layouts: Vec::new(),
             changes_ms: Vec::new(),
             block: 0,
             records: Vec::new(),
-            over: 0,
+            played: 0,
             position,
         };
         replay.open(replay.recording.blocks.len().saturating_sub(1));
-        replay.over = replay.records.len();
+        replay.played = replay.records.len();
         replay
     }
 
@@ -136,7 +142,7 @@ impl Replay {
                 && view.leader().is_some_and(|leader| view.believers(leader) == view.nodes.len())
         });
         if let Some(at_ms) = settled.or_else(|| first(insight::is_known)) {
-            self.go(at_ms);
+            self.seek_to_ms(at_ms);
         }
     }
 
@@ -173,7 +179,7 @@ impl Replay {
     fn open(&mut self, block: usize) {
         self.block = block;
         self.records = self.recording.blocks.get(block).and_then(|block| block.records().ok()).unwrap_or_default();
-        self.over = 0;
+        self.played = 0;
     }
 
     /// Moves the playback position. Returns `false` on an attempt to move past the end.
@@ -188,22 +194,22 @@ impl Replay {
                 if ms > 0 && at_ms >= last_ms {
                     return false;
                 }
-                self.go(at_ms.saturating_add_signed(ms).clamp(first_ms, last_ms));
+                self.seek_to_ms(at_ms.saturating_add_signed(ms).clamp(first_ms, last_ms));
             }
             Seek::At(us) => {
                 let blocks = &self.recording.blocks;
                 let block = blocks.partition_point(|block| block.last_us < us).min(blocks.len().saturating_sub(1));
                 self.open(block);
-                let is_over = |record: &Recorded| !matches!(&record.record, Record::View(view) if view.now_us > us);
-                self.over = self.records.iter().take_while(|record| is_over(record)).count();
-                self.note_position();
+                let is_played = |record: &Recorded| !matches!(&record.record, Record::View(view) if view.now_us > us);
+                self.played = self.records.iter().take_while(|record| is_played(record)).count();
+                self.sync_position();
             }
-            Seek::First => self.go(first_ms),
-            Seek::Last => self.go(last_ms),
+            Seek::First => self.seek_to_ms(first_ms),
+            Seek::Last => self.seek_to_ms(last_ms),
             Seek::Play => {
                 // Playing from the end restarts the recording.
                 if !self.position.is_playing && at_ms >= last_ms {
-                    self.go(first_ms);
+                    self.seek_to_ms(first_ms);
                 }
                 self.position.is_playing = !self.position.is_playing;
             }
@@ -215,28 +221,28 @@ impl Replay {
         true
     }
 
-    /// Advances playback by `passed_ms` of real time. Returns `false` once the end is reached.
-    pub fn play(&mut self, passed_ms: u64) -> bool {
+    /// Advances playback by `elapsed_ms` of real time. Returns `false` once the end is reached.
+    pub fn play(&mut self, elapsed_ms: u64) -> bool {
         let (recorded, real) = SPEEDS[self.position.speed];
-        let to_ms = self.position.at_ms + (passed_ms * recorded / real).max(1);
-        self.go(to_ms.min(self.position.last_ms));
+        let to_ms = self.position.at_ms + (elapsed_ms * recorded / real).max(1);
+        self.seek_to_ms(to_ms.min(self.position.last_ms));
         self.position.is_playing = to_ms < self.position.last_ms;
         self.position.is_playing
     }
 
-    fn go(&mut self, to_ms: u64) {
+    fn seek_to_ms(&mut self, to_ms: u64) {
         let blocks = &self.recording.blocks;
         let block = blocks.partition_point(|block| block.first_ms <= to_ms).saturating_sub(1);
         if block != self.block || self.records.is_empty() {
             self.open(block);
         }
-        self.over = self.records.partition_point(|record| record.at_ms <= to_ms);
+        self.played = self.records.partition_point(|record| record.at_ms <= to_ms);
         self.position.at_ms = to_ms;
     }
 
     /// Sets the playback time to that of the last played record.
-    fn note_position(&mut self) {
-        let last = self.over.checked_sub(1).and_then(|last| self.records.get(last));
+    fn sync_position(&mut self) {
+        let last = self.played.checked_sub(1).and_then(|last| self.records.get(last));
         let before = self.recording.blocks.get(self.block).map_or(0, |block| block.first_ms);
         self.position.at_ms = last.map_or(before, |last| last.at_ms);
     }
@@ -244,12 +250,12 @@ impl Replay {
     /// Returns the record offsets in the current block at which stepping stops. Each offset follows
     /// the first view after an event.
     fn stops(&self) -> Vec<usize> {
-        let mut is_told = false;
+        let mut has_event = false;
         let mut stops = Vec::new();
-        for (place, recorded) in self.records.iter().enumerate() {
+        for (index, recorded) in self.records.iter().enumerate() {
             match recorded.record {
-                Record::Event(_) | Record::Answer { .. } => is_told = true,
-                Record::View(_) if std::mem::take(&mut is_told) => stops.push(place + 1),
+                Record::Event(_) | Record::Answer { .. } => has_event = true,
+                Record::View(_) if std::mem::take(&mut has_event) => stops.push(index + 1),
                 Record::View(_) | Record::Layout(_) | Record::Indirect(_) => {}
             }
         }
@@ -257,16 +263,16 @@ impl Replay {
     }
 
     fn step_forward(&mut self) -> bool {
-        let mut after = self.over;
+        let mut after = self.played;
         loop {
             if let Some(stop) = self.stops().into_iter().find(|stop| *stop > after) {
-                self.over = stop;
-                self.note_position();
+                self.played = stop;
+                self.sync_position();
                 return true;
             }
             if self.block + 1 >= self.recording.blocks.len() {
                 let was_at_end = self.position.at_ms >= self.position.last_ms;
-                self.go(self.position.last_ms);
+                self.seek_to_ms(self.position.last_ms);
                 return !was_at_end;
             }
             self.open(self.block + 1);
@@ -275,15 +281,15 @@ impl Replay {
     }
 
     fn step_back(&mut self) -> bool {
-        let mut before = self.over;
+        let mut before = self.played;
         loop {
             if let Some(stop) = self.stops().into_iter().rev().find(|stop| *stop < before) {
-                self.over = stop;
-                self.note_position();
+                self.played = stop;
+                self.sync_position();
                 return true;
             }
             if self.block == 0 {
-                self.go(self.position.first_ms);
+                self.seek_to_ms(self.position.first_ms);
                 return true;
             }
             self.open(self.block - 1);
@@ -294,7 +300,7 @@ impl Replay {
     /// Returns the cluster view at the playback position.
     #[must_use]
     pub fn view(&self) -> Arc<ClusterView> {
-        let here = self.records.iter().take(self.over).rev().find_map(|recorded| view_in(&recorded.record));
+        let here = self.records.iter().take(self.played).rev().find_map(|recorded| view_in(&recorded.record));
         // A block may start with events before its first view, so fall back to earlier blocks.
         let before = || {
             let blocks = self.recording.blocks.iter().take(self.block).rev();
@@ -311,17 +317,17 @@ impl Replay {
     /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
     pub fn show(&self, state: &mut State) {
         let view = self.view();
-        let is_over = |line: &&EventLine| event_time_us(line) <= view.now_us.cast_signed();
-        let past = || self.events.lines.iter().filter(is_over);
+        let is_played = |line: &&EventLine| event_time_us(line) <= view.now_us.cast_signed();
+        let past = || self.events.lines.iter().filter(is_played);
         // As on the live dashboard, drop old routine events before old milestones.
         let dropped = past().count().saturating_sub(MAX_EVENTS);
-        let kept = past().enumerate().filter(|(place, line)| *place >= dropped || line.milestone.is_some());
+        let kept = past().enumerate().filter(|(index, line)| *index >= dropped || line.milestone.is_some());
         let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
         let newest = lines.back().map_or(0, |line| line.serial);
         let at = state.events.at.filter(|at| at.selected <= newest && at.top <= newest);
         state.events =
             EventLog { lines, next_serial: newest + 1, at, before: Arc::clone(&self.events.before), keeps_all: false };
-        state.entry_history = self.told.until(view.now_us);
+        state.entry_history = self.entry_history.until(view.now_us);
         state.panels.diagram.set_flights(Flights::at(&view));
         state.clock.record_view();
         if view.node(state.panels.nodes.selected()).is_none()
@@ -367,7 +373,7 @@ fn apply_record(state: &mut State, history: &mut History, record: Record) {
 
 pub(crate) fn handle_action(action: ReplayAction) -> Vec<Effect> {
     vec![Effect::Replay(match action {
-        ReplayAction::GoOn => return vec![Effect::GoOnFromHere],
+        ReplayAction::Branch => return vec![Effect::BranchFromReplay],
         ReplayAction::Back => Seek::Step { forward: false },
         ReplayAction::Forward => Seek::Step { forward: true },
         ReplayAction::Earlier => Seek::By(-1_000),

@@ -195,7 +195,7 @@ impl State {
 
     /// Returns the search text of the open page, which is empty if there is no search.
     #[must_use]
-    pub fn searched(&self) -> &str {
+    pub fn search_text(&self) -> &str {
         self.search.as_ref().map_or("", |search| search.input.value().trim())
     }
 

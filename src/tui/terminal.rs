@@ -60,15 +60,15 @@ impl Screen {
         enter()?;
         // The theme has already been reduced to the right color depth.
         force_colors();
-        let made = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
-        let terminal = made.inspect_err(|_| restore())?;
+        let created = Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(64 * 1024, io::stdout())));
+        let terminal = created.inspect_err(|_| restore())?;
         let mut out = io::stdout();
         // Without UTF-8 the symbols are never drawn, so their width need not be measured.
         let has_unicode = glyphs::has_unicode(|name| std::env::var(name).ok());
-        let questions: String =
+        let queries: String =
             STARTUP_QUERIES.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
-        out.write_all(questions.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
-        let keys = InputReader::open(InputParser::of_asked()).inspect_err(|_| restore())?;
+        out.write_all(queries.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
+        let keys = InputReader::open(InputParser::expecting_replies()).inspect_err(|_| restore())?;
         Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false })
     }
 
@@ -126,7 +126,7 @@ impl Screen {
     }
 
     /// Makes the next frame write every cell.
-    pub fn forget(&mut self) -> io::Result<()> {
+    pub fn invalidate(&mut self) -> io::Result<()> {
         self.shown = None;
         let (width, height) = self.size()?;
         self.terminal.resize(Rect { x: 0, y: 0, width, height })
@@ -153,7 +153,7 @@ impl Screen {
         self.use_mouse(has_mouse)?;
         self.keys = Some(InputReader::open(InputParser::default())?);
         stopped.map_err(io::Error::from)?;
-        self.forget()
+        self.invalidate()
     }
 }
 
@@ -171,11 +171,11 @@ impl InputReader {
     fn open(input: InputParser) -> io::Result<Self> {
         let tty = open_terminal()?;
         let (stopped, stop) = io::pipe()?;
-        let (tell, events) = unbounded_channel();
+        let (sender, events) = unbounded_channel();
         let thread = std::thread::Builder::new().name("keys".into()).spawn(move || {
             // On error the event channel closes, which tells the event loop that the terminal is
             // gone.
-            let _ = read_keys(input, &tty, &stopped, &tell);
+            let _ = read_keys(input, &tty, &stopped, &sender);
         })?;
         Ok(Self { events, resized: signal(SignalKind::window_change())?, stop: Some(stop), thread: Some(thread) })
     }
@@ -228,7 +228,7 @@ fn read_keys(
     mut input: InputParser,
     tty: &OwnedFd,
     stopped: &PipeReader,
-    tell: &UnboundedSender<UiEvent>,
+    sender: &UnboundedSender<UiEvent>,
 ) -> io::Result<()> {
     let opened = Instant::now();
     let mut bytes = [0; 4096];
@@ -248,7 +248,7 @@ fn read_keys(
         let mut events = Vec::new();
         // Handle timeouts only when no input is waiting.
         if waiting[0].revents().is_empty() {
-            input.pass(now_ms(), &mut events);
+            input.expire(now_ms(), &mut events);
         } else {
             match rustix::io::read(tty, &mut bytes) {
                 Ok(0) => return Ok(()),
@@ -258,7 +258,7 @@ fn read_keys(
             }
         }
         for event in events {
-            if tell.send(event).is_err() {
+            if sender.send(event).is_err() {
                 return Ok(());
             }
         }

@@ -116,12 +116,12 @@ fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
     let Some(line) = rules.iter().find(|line| line.rule == SafetyRule::Linearizability) else {
         return vec![span("linearizable: not checked yet", muted)];
     };
-    let said = match &line.verdict {
+    let text = match &line.verdict {
         SafetyVerdict::Ok => format!("so far, in {}", checks(line.checks)),
         SafetyVerdict::Violated { evidence, .. } => format!("VIOLATED: {}", sanitize(evidence)),
         SafetyVerdict::Unknown { reason } => format!("unknown: {}", sanitize(reason)),
     };
-    vec![span("linearizable: ", muted), span(said, theme.style(safety::slot(&line.verdict)))]
+    vec![span("linearizable: ", muted), span(text, theme.style(safety::slot(&line.verdict)))]
 }
 
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
@@ -138,13 +138,14 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     };
     let ends = scaled.iter().map(|call| end_us(call).unwrap_or(state.view.now_us));
     let to_us = ends.max().unwrap_or(from_us).max(from_us + 1);
-    let room = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
+    let available = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
     for call in state.requests.calls().newest() {
         let (said, slot) = outcome(call);
-        let drawn = if call.from_us >= from_us { bar(call, (from_us, to_us), room, glyphs) } else { String::new() };
+        let drawn =
+            if call.from_us >= from_us { bar(call, (from_us, to_us), available, glyphs) } else { String::new() };
         lines.push(vec![
             span(padded(&truncate(&call.line, COMMAND_WIDTH, glyphs), COMMAND_WIDTH + 1), text),
-            span(padded(&drawn, room + 1), theme.style(slot)),
+            span(padded(&drawn, available + 1), theme.style(slot)),
             span(said, theme.style(slot)),
         ]);
     }

@@ -56,7 +56,7 @@ pub enum Dialog {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Field {
     /// The access level: operate or drill.
-    What,
+    Access,
     /// The reason, kept in the audit log.
     Reason,
     /// The time after which the session is disarmed.
@@ -65,7 +65,7 @@ pub enum Field {
 
 impl Field {
     /// All fields, in tab order.
-    pub const ALL: [Self; 3] = [Self::What, Self::Reason, Self::Time];
+    pub const ALL: [Self; 3] = [Self::Access, Self::Reason, Self::Time];
 }
 
 /// The form for arming the session.
@@ -85,7 +85,7 @@ impl Default for ArmForm {
     fn default() -> Self {
         Self {
             access: Access::Operator,
-            field: Field::What,
+            field: Field::Access,
             reason: Input::default(),
             time: Input::new(String::from("15m")),
             error: None,
@@ -187,7 +187,7 @@ pub(crate) fn open_arm(state: &mut State) {
             toast(state, Tone::Info, String::from("this console started the cluster: there is no need to arm"));
         }
         SessionMode::Observe => match state.view.session.unarmable(Access::Operator) {
-            Some(why) => toast(state, Tone::Warn, why),
+            Some(reason) => toast(state, Tone::Warn, reason),
             None => state.mode = InputMode::Dialog(Dialog::Arm(ArmForm::default())),
         },
         SessionMode::Armed { .. } => open_choice(state, Question::Disarm),
@@ -310,8 +310,8 @@ pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -
         }
         (Dialog::Preview(preview), DialogAction::Accept) => {
             let operation = preview.operation.clone();
-            let decided = preview.impact.clone();
-            run_confirmed(state, operation, &decided, None)
+            let confirmed = preview.impact.clone();
+            run_confirmed(state, operation, &confirmed, None)
         }
         (Dialog::Confirm(_), DialogAction::Accept) => accept_confirm(state),
         (Dialog::Arm(arm), action) => {
@@ -370,16 +370,16 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     let reason = arm.reason.value().trim().to_owned();
     if reason.is_empty() {
         // Enter in the first field moves on to the reason without showing an error.
-        let asked = arm.field != Field::What;
+        let was_prompted = arm.field != Field::Access;
         arm.field = Field::Reason;
-        arm.error = asked.then(|| String::from("enter a reason: every node keeps it in its audit log"));
+        arm.error = was_prompted.then(|| String::from("enter a reason: every node keeps it in its audit log"));
         return Vec::new();
     }
     let time = arm.time.value().trim();
     let duration_us = match if time.is_empty() { Ok(ARM_US) } else { values::duration(time) } {
         Ok(0) => Err(String::from("the duration cannot be zero: try 15m")),
         Ok(us) => Ok(us),
-        Err(wrong) => Err(sanitize(&wrong.to_string())),
+        Err(error) => Err(sanitize(&error.to_string())),
     };
     match duration_us {
         Ok(duration_us) => {
@@ -387,16 +387,16 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
             if state.view.session.unarmable(access).is_some() {
                 // The access level became unavailable while the dialog was open. The dialog shows
                 // the reason.
-                arm.field = Field::What;
+                arm.field = Field::Access;
                 arm.error = Some(String::from("no longer available: choose again, or press Esc"));
                 return Vec::new();
             }
             state.mode = InputMode::Browse;
             send(state, Operation::Arm { access, duration_us, reason })
         }
-        Err(wrong) => {
+        Err(error) => {
             arm.field = Field::Time;
-            arm.error = Some(wrong);
+            arm.error = Some(error);
             Vec::new()
         }
     }
@@ -428,27 +428,28 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     let operation = confirm.operation.clone();
-    let decided = confirm.impact.clone();
+    let confirmed = confirm.impact.clone();
     let drill = confirm.drill;
-    run_confirmed(state, operation, &decided, drill)
+    run_confirmed(state, operation, &confirmed, drill)
 }
 
 /// Runs the confirmed operation, unless its impact has changed since the dialog opened.
 fn run_confirmed(
     state: &mut State,
     operation: Operation,
-    decided: &Impact,
+    confirmed: &Impact,
     drill: Option<DrillRequest>,
 ) -> Vec<Effect> {
     state.mode = InputMode::Browse;
     if !state.view.session.mode.allows(policy::of(&operation).armed_for()) {
-        toast(state, Tone::Warn, format!("{}: no longer armed, nothing was done", decided.line));
+        toast(state, Tone::Warn, format!("{}: no longer armed, nothing was done", confirmed.line));
         return Vec::new();
     }
     let now = impact::of(&state.view, &operation);
     let names_cluster = drill.is_some() && state.connection.attachment().is_production;
     let same = |now: &Impact| {
-        (now.leader, now.quorum) == (decided.leader, decided.quorum) && (names_cluster || now.wants == decided.wants)
+        (now.leader, now.quorum) == (confirmed.leader, confirmed.quorum)
+            && (names_cluster || now.wants == confirmed.wants)
     };
     if !now.as_ref().is_some_and(same) {
         let now = match now {
@@ -468,7 +469,7 @@ fn run_confirmed(
 fn focused_input(dialog: &mut Dialog) -> Option<&mut Input> {
     match dialog {
         Dialog::Arm(arm) => match arm.field {
-            Field::What => None,
+            Field::Access => None,
             Field::Reason => Some(&mut arm.reason),
             Field::Time => Some(&mut arm.time),
         },
@@ -484,9 +485,9 @@ pub(crate) fn edit(state: &mut State, key: Key) {
         Dialog::Arm(arm) => {
             arm.error = None;
             match (arm.field, key.code) {
-                (Field::What, KeyCode::Left | KeyCode::Right) => toggle_access(arm, &state.view),
+                (Field::Access, KeyCode::Left | KeyCode::Right) => toggle_access(arm, &state.view),
                 // Text typed in the access field is meant for the reason field.
-                (Field::What, KeyCode::Char(_)) => arm.field = Field::Reason,
+                (Field::Access, KeyCode::Char(_)) => arm.field = Field::Reason,
                 _ => {}
             }
         }
@@ -546,8 +547,8 @@ fn draw_body(
     kept: u16,
 ) -> Rect {
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(kept + 2);
-    let place = centered(area, WIDTH, rows);
-    let inner = inset(draw_popup(state, theme, title, &[], place, buf));
+    let popup_area = centered(area, WIDTH, rows);
+    let inner = inset(draw_popup(state, theme, title, &[], popup_area, buf));
     // Truncate the text if necessary, so that the input rows always fit.
     let [text_area, input_area] = split_rows(inner, [Fill(1), Length(kept.min(inner.height))]);
     TextView::new(state, lines).render(text_area, buf);
@@ -559,23 +560,23 @@ fn text_width(area: Rect) -> u16 {
 }
 
 /// Appends a label and a value, wrapping the value as needed.
-fn push_labeled(lines: &mut Vec<Vec<Span>>, theme: &Theme, room: u16, word: &str, value: &str, style: Style) {
-    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, value, style, room));
+fn push_labeled(lines: &mut Vec<Vec<Span>>, theme: &Theme, available: u16, word: &str, value: &str, style: Style) {
+    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, value, style, available));
 }
 
 fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let text = theme.style(Slot::Text);
-    let room = text_width(area);
+    let available = text_width(area);
     let mut lines = Vec::new();
-    push_labeled(&mut lines, theme, room, "cluster", &sanitize(&state.view.name), theme.style(Slot::Title));
+    push_labeled(&mut lines, theme, available, "cluster", &sanitize(&state.view.name), theme.style(Slot::Title));
     let what = match arm.access {
         Access::Chaos => "submit commands and inject faults: crash, cut, delay",
         Access::Viewer | Access::Operator => "submit commands; no faults",
     };
-    push_labeled(&mut lines, theme, room, "allows", what, text);
+    push_labeled(&mut lines, theme, available, "allows", what, text);
     let no_drill = state.view.session.unarmable(Access::Chaos);
-    if let Some(why) = &no_drill {
-        push_labeled(&mut lines, theme, room, "no drill", why, theme.style(Slot::Muted));
+    if let Some(reason) = &no_drill {
+        push_labeled(&mut lines, theme, available, "no drill", reason, theme.style(Slot::Muted));
     }
     let below = draw_body(state, theme, area, buf, "Arm", &lines, 5);
     let chosen = |access| arm.access == access;
@@ -591,29 +592,29 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
         let style = theme.style(slot);
         [span(text, style), span("  ", style)]
     };
-    let field = |pen: &mut LineWriter<'_>, field: Field, word: &str| {
+    let field = |writer: &mut LineWriter<'_>, field: Field, word: &str| {
         let here = arm.field == field;
         let (mark, style) = if here { ("> ", Slot::Key) } else { ("  ", Slot::Muted) };
-        pen.put(mark, theme.style(style)).put(&format!("{word:<LABEL_WIDTH$}"), theme.style(style));
+        writer.put(mark, theme.style(style)).put(&format!("{word:<LABEL_WIDTH$}"), theme.style(style));
         here
     };
-    let mut pen = LineWriter::new(buf, below, 0, state);
-    field(&mut pen, Field::What, "for");
+    let mut writer = LineWriter::new(buf, below, 0, state);
+    field(&mut writer, Field::Access, "for");
     let can_drill = no_drill.is_none();
-    pen.spans(&option("operate", chosen(Access::Operator), true));
-    pen.spans(&option("drill", chosen(Access::Chaos), can_drill));
+    writer.spans(&option("operate", chosen(Access::Operator), true));
+    writer.spans(&option("drill", chosen(Access::Chaos), can_drill));
     for (row, which, word, input, hint) in [
         (1, Field::Reason, "reason", &arm.reason, "recorded in every node's audit log"),
         (2, Field::Time, "duration", &arm.time, "15m"),
     ] {
-        let mut pen = LineWriter::new(buf, below, row, state);
-        if field(&mut pen, which, word) {
-            draw_input(&mut pen, input, theme);
+        let mut writer = LineWriter::new(buf, below, row, state);
+        if field(&mut writer, which, word) {
+            draw_input(&mut writer, input, theme);
         } else {
-            pen.put(input.value(), theme.style(Slot::Input));
+            writer.put(input.value(), theme.style(Slot::Input));
         }
         if input.value().is_empty() {
-            pen.skip(1).put(hint, theme.style(Slot::Placeholder));
+            writer.skip(1).put(hint, theme.style(Slot::Placeholder));
         }
     }
     if let Some(error) = &arm.error {
@@ -629,17 +630,17 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
 
 fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let text = theme.style(Slot::Text);
-    let room = text_width(area);
+    let available = text_width(area);
     let mut lines = Vec::new();
     let name = sanitize(&state.view.name);
     let title = match pick.question {
         Question::Disarm => {
-            push_labeled(&mut lines, theme, room, "cluster", &name, theme.style(Slot::Title));
-            push_labeled(&mut lines, theme, room, "armed", &header::mode_label(state), text);
+            push_labeled(&mut lines, theme, available, "cluster", &name, theme.style(Slot::Title));
+            push_labeled(&mut lines, theme, available, "armed", &header::mode_label(state), text);
             push_labeled(
                 &mut lines,
                 theme,
-                room,
+                available,
                 "then",
                 "this console becomes read-only; its faults are healed",
                 text,
@@ -650,7 +651,7 @@ fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, bu
             push_labeled(
                 &mut lines,
                 theme,
-                room,
+                available,
                 "cluster",
                 &format!("{name}: it keeps running without this console"),
                 text,
@@ -658,19 +659,19 @@ fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, bu
             let count = injected_fault_count(&state.view);
             let word = if count == 1 { "fault" } else { "faults" };
             let what = format!("{count} active {word} from this console");
-            push_labeled(&mut lines, theme, room, "faults", &what, theme.style(Slot::Warn));
+            push_labeled(&mut lines, theme, available, "faults", &what, theme.style(Slot::Warn));
             for fault in state.view.faults.iter().take(4) {
-                push_labeled(&mut lines, theme, room, "", &health::describe_fault(state, fault), text);
+                push_labeled(&mut lines, theme, available, "", &health::describe_fault(state, fault), text);
             }
             "Quit"
         }
     };
     let below = draw_body(state, theme, area, buf, title, &lines, 3);
-    let mut pen = LineWriter::new(buf, below, 1, state);
+    let mut writer = LineWriter::new(buf, below, 1, state);
     for (at, choice) in pick.question.choices().iter().enumerate() {
         let here = at == pick.chosen;
         let text = if here { format!("({})", choice.label()) } else { format!(" {} ", choice.label()) };
-        pen.put(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
+        writer.put(&text, theme.style(if here { Slot::Key } else { Slot::Text })).skip(1);
     }
     let keys = match pick.question {
         Question::Disarm => "Enter confirms  Esc cancels",
@@ -683,8 +684,8 @@ fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf
     let lines =
         impact_lines(state, &preview.impact, &preview.expected, "", theme.style(Slot::Warn), theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Fault", &lines, 2);
-    let mut pen = LineWriter::new(buf, below, 1, state);
-    pen.put("Enter: do it", theme.style(Slot::Key)).put("  Esc: cancel", theme.style(Slot::Muted));
+    let mut writer = LineWriter::new(buf, below, 1, state);
+    writer.put("Enter: do it", theme.style(Slot::Key)).put("  Esc: cancel", theme.style(Slot::Muted));
 }
 
 /// Returns the lines that describe an operation, its target, its duration and its forecast.
@@ -695,16 +696,16 @@ fn impact_lines(
     takes: &str,
     style: Style,
     theme: &Theme,
-    room: u16,
+    available: u16,
 ) -> Vec<Vec<Span>> {
     let text = theme.style(Slot::Text);
     let mut lines = Vec::new();
-    push_labeled(&mut lines, theme, room, "do", format!("{}   {takes}", impact.line).trim_end(), style);
-    push_labeled(&mut lines, theme, room, "on", &format!("{}; {}", impact.object, impact.count), text);
+    push_labeled(&mut lines, theme, available, "do", format!("{}   {takes}", impact.line).trim_end(), style);
+    push_labeled(&mut lines, theme, available, "on", &format!("{}; {}", impact.object, impact.count), text);
     let cluster = format!("{}   {}", sanitize(&state.view.name), header::mode_label(state));
-    push_labeled(&mut lines, theme, room, "cluster", &cluster, theme.style(Slot::Title));
-    push_labeled(&mut lines, theme, room, "lasts", impact.lasts, text);
-    push_labeled(&mut lines, theme, room, "expect", expected, text);
+    push_labeled(&mut lines, theme, available, "cluster", &cluster, theme.style(Slot::Title));
+    push_labeled(&mut lines, theme, available, "lasts", impact.lasts, text);
+    push_labeled(&mut lines, theme, available, "expect", expected, text);
     lines
 }
 
@@ -718,17 +719,17 @@ fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf
     };
     let lines = impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Confirm", &lines, 3);
-    let mut pen = LineWriter::new(buf, below, 1, state);
+    let mut writer = LineWriter::new(buf, below, 1, state);
     let label = format!("type {} to do it: ", impact.wants);
     if width(&label) + 8 < below.width {
-        pen.put(&label, theme.style(Slot::Key));
+        writer.put(&label, theme.style(Slot::Key));
     } else {
-        pen.put("type its name: ", theme.style(Slot::Key));
+        writer.put("type its name: ", theme.style(Slot::Key));
     }
-    draw_input(&mut pen, &confirm.typed, theme);
-    let mut pen = LineWriter::new(buf, below, 2, state);
+    draw_input(&mut writer, &confirm.typed, theme);
+    let mut writer = LineWriter::new(buf, below, 2, state);
     match &confirm.error {
-        Some(error) => pen.put(error, theme.style(Slot::Error)),
-        None => pen.put("Enter alone or Esc cancels", theme.style(Slot::Muted)),
+        Some(error) => writer.put(error, theme.style(Slot::Error)),
+        None => writer.put("Enter alone or Esc cancels", theme.style(Slot::Muted)),
     };
 }

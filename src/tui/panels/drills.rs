@@ -79,7 +79,7 @@ pub struct DrillRun {
     pub title: String,
     pub progress: DrillProgress,
     /// Whether the user has asked the drill to stop.
-    pub aborts: bool,
+    pub is_aborting: bool,
     pub end: Option<DrillResult>,
 }
 
@@ -90,7 +90,7 @@ pub struct DrillResult {
     /// The lines of the short text report.
     pub lines: Vec<String>,
     /// The directory of the full report, or the reason why no report was saved.
-    pub folder: Result<String, String>,
+    pub report_dir: Result<String, String>,
 }
 
 /// An update from the running drill.
@@ -122,7 +122,7 @@ pub struct FaultPreview {
     /// The forecast for the fault, if one can be made.
     pub expected: Option<String>,
     /// The reason why this cluster cannot run the fault, if any.
-    pub impossible: Option<String>,
+    pub unsupported: Option<String>,
 }
 
 /// Previews the faults of `step` as if the step started now.
@@ -131,18 +131,18 @@ pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar
     let roles = names::roles(view);
     let new = names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>());
     let one = |text: &String| {
-        let filled = names::fill(text, &roles, new).map_err(|why| why.0);
+        let filled = names::fill(text, &roles, new).map_err(|reason| reason.0);
         let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
         let nothing =
-            FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, impossible: None };
+            FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, unsupported: None };
         match fault {
-            Err(why) => FaultPreview { impossible: Some(why), ..nothing },
+            Err(reason) => FaultPreview { unsupported: Some(reason), ..nothing },
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
                 let undo = impact::undo_all(&operation);
                 let cannot =
                     std::iter::once(&operation).chain(&undo).find_map(|one| match policy::can(one, capabilities) {
-                        Can::No(why) => Some(why.to_owned()),
+                        Can::No(reason) => Some(reason.to_owned()),
                         Can::Yes => None,
                     });
                 FaultPreview {
@@ -150,7 +150,7 @@ pub fn preview(view: &ClusterView, capabilities: &Capabilities, grammar: Grammar
                     impact: impact::of(view, &operation),
                     // Times depend on the drill's load, which has not started yet.
                     expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
-                    impossible: cannot,
+                    unsupported: cannot,
                     operation: Some(operation),
                 }
             }
@@ -211,7 +211,7 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
 fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
     let Some((name, drill)) = drills.picked() else { return Vec::new() };
-    let wish = DrillRequest { name, pauses: drills.pauses, confirmed: false };
+    let request = DrillRequest { name, pauses: drills.pauses, confirmed: false };
     if !matches!(state.view.session.mode, SessionMode::Own) && !state.view.session.mode.allows(Access::Chaos) {
         return warn(state, "read-only: press A and arm for a drill");
     }
@@ -220,8 +220,8 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         .iter()
         .flat_map(|step| preview(&state.view, &state.connection.capabilities(), state.connection.grammar(), step))
         .collect();
-    if let Some(why) = faults.iter().find_map(|fault| fault.impossible.clone()) {
-        return warn(state, &format!("cannot run here: {why}"));
+    if let Some(reason) = faults.iter().find_map(|fault| fault.unsupported.clone()) {
+        return warn(state, &format!("cannot run here: {reason}"));
     }
     let worst = faults
         .into_iter()
@@ -238,23 +238,27 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
             );
         }
         Some((operation, _)) if dialog::confirm(state, &operation) => {}
-        _ => return start(state, wish),
+        _ => return start(state, request),
     }
     if let InputMode::Dialog(Dialog::Confirm(confirm)) = &mut state.mode {
-        confirm.drill = Some(DrillRequest { confirmed: true, ..wish });
+        confirm.drill = Some(DrillRequest { confirmed: true, ..request });
     }
     Vec::new()
 }
 
-pub(crate) fn start(state: &mut State, wish: DrillRequest) -> Vec<Effect> {
+pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
     let mut drills = DrillsPanel::listed();
-    drills.selected = drills.all.iter().position(|(name, _)| *name == wish.name).unwrap_or(0);
+    drills.selected = drills.all.iter().position(|(name, _)| *name == request.name).unwrap_or(0);
     let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
     state.mode = InputMode::Drills(drills);
     state.search = None;
-    state.drill =
-        Some(DrillRun { title, progress: crate::drill::progress::DrillProgress::default(), aborts: false, end: None });
-    vec![Effect::StartDrill(wish)]
+    state.drill = Some(DrillRun {
+        title,
+        progress: crate::drill::progress::DrillProgress::default(),
+        is_aborting: false,
+        end: None,
+    });
+    vec![Effect::StartDrill(request)]
 }
 
 /// Performs the emergency stop: ends the drill and the load, and heals all faults, as far as the
@@ -272,7 +276,7 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
         effects.extend(send(state, Operation::LoadStop));
     }
     if let Some(run) = state.drill.as_mut().filter(|run| run.end.is_none()) {
-        run.aborts = true;
+        run.is_aborting = true;
         effects.push(Effect::AbortDrill);
     }
     if effects.is_empty() {
@@ -282,10 +286,10 @@ pub fn stop_all(state: &mut State) -> Vec<Effect> {
 }
 
 /// Stores the running drill's progress or result.
-pub(crate) fn on_update(state: &mut State, news: DrillUpdate) {
+pub(crate) fn on_update(state: &mut State, update: DrillUpdate) {
     let Some(run) = &mut state.drill else { return };
     state.display.invalidate();
-    match news {
+    match update {
         DrillUpdate::Progress(progress) => run.progress = progress,
         DrillUpdate::Ended(end) => {
             let text = format!("{}: {}; D shows the report", run.title, end.verdict);
@@ -320,12 +324,12 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, area: Rec
         }
     };
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX);
-    let mut place = centered(area, WIDTH, rows.saturating_add(2));
+    let mut popup_area = centered(area, WIDTH, rows.saturating_add(2));
     if state.drill.is_some() {
         // Dock the panel at the bottom, so that the cluster stays visible during the drill.
-        place = Rect { y: area.bottom() - place.height, height: place.height, ..area };
+        popup_area = Rect { y: area.bottom() - popup_area.height, height: popup_area.height, ..area };
     }
-    let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], place, buf));
+    let inner = inset(draw_popup(state, theme, &sanitize(&title), &[span(note, muted)], popup_area, buf));
     if state.drill.is_none() && !drills.is_open {
         // Only the selected drill is wrapped, so all extra lines belong to the selection.
         let end = drills.selected + 1 + lines.len().saturating_sub(drills.all.len().max(1));
@@ -363,8 +367,8 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
     let muted = theme.style(Slot::Muted);
     let mut lines = Lines::new();
     push_labeled(&mut lines, theme, columns, "expected", &drill.hypothesis, theme.style(Slot::Title));
-    if let Some(why) = &drill.why {
-        push_labeled(&mut lines, theme, columns, "question", why, muted);
+    if let Some(reason) = &drill.why {
+        push_labeled(&mut lines, theme, columns, "question", reason, muted);
     }
     for (number, step) in (1..).zip(&drill.steps) {
         lines.push(Vec::new());
@@ -402,8 +406,8 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
 
 fn push_fault(lines: &mut Lines, theme: &Theme, columns: u16, fault: &FaultPreview) {
     push_labeled(lines, theme, columns, "fault", &fault.text, theme.style(Slot::Input));
-    if let Some(why) = &fault.impossible {
-        return push_labeled(lines, theme, columns, "", &format!("cannot run here: {why}"), theme.style(Slot::Bad));
+    if let Some(reason) = &fault.unsupported {
+        return push_labeled(lines, theme, columns, "", &format!("cannot run here: {reason}"), theme.style(Slot::Bad));
     }
     if let Some(impact) = &fault.impact {
         let slot = if impact.is_mild() { Slot::Text } else { Slot::Warn };
@@ -433,10 +437,10 @@ const fn verdict_slot(verdict: DrillVerdict) -> Slot {
 fn progress_lines(run: &DrillRun, theme: &Theme, columns: u16) -> Lines {
     let progress = &run.progress;
     let mut lines = Lines::new();
-    for (verdict, why) in &progress.steps {
-        push_labeled(&mut lines, theme, columns, &verdict.to_string(), why, theme.style(verdict_slot(*verdict)));
+    for (verdict, reason) in &progress.steps {
+        push_labeled(&mut lines, theme, columns, &verdict.to_string(), reason, theme.style(verdict_slot(*verdict)));
     }
-    let doing = if run.aborts { "healing its faults and stopping" } else { &progress.doing };
+    let doing = if run.is_aborting { "healing its faults and stopping" } else { &progress.doing };
     push_labeled(&mut lines, theme, columns, &duration(progress.at_us), doing, theme.style(Slot::Title));
     for fault in &progress.faults {
         let left = duration(progress.left_us);
@@ -484,10 +488,10 @@ fn report_lines(end: &DrillResult, theme: &Theme, columns: u16) -> Lines {
         lines.extend(parts.into_iter().map(|part| vec![span(format!("{:indent$}{part}", ""), style)]));
     }
     lines.push(Vec::new());
-    let (where_it_is, slot) = match &end.folder {
-        Ok(folder) => (format!("{folder}/drill.html"), Slot::Key),
-        Err(why) => (why.clone(), Slot::Warn),
+    let (location, slot) = match &end.report_dir {
+        Ok(dir) => (format!("{dir}/drill.html"), Slot::Key),
+        Err(reason) => (reason.clone(), Slot::Warn),
     };
-    push_labeled(&mut lines, theme, columns, "report", &where_it_is, theme.style(slot));
+    push_labeled(&mut lines, theme, columns, "report", &location, theme.style(slot));
     lines
 }

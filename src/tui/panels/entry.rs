@@ -55,24 +55,24 @@ fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Optio
 pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) -> Vec<Vec<Span>> {
     let context = DrawContext::new(state, theme);
     let mut lines = Vec::new();
-    let mut say = |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, value, slot, theme, columns));
+    let mut push_field = |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, value, slot, theme, columns));
     let command = state.entry_history.command(index);
     // Where logs differ, the page is about the selected node's entry.
     let holder = state.selected_node().filter(|node| node.term_at(index).is_some()).or(context.leader);
     let is_conflict = holder.is_some_and(|node| matches!(cell(node, context.leader, index), Cell::Conflict(_)));
     let content = holder.and_then(|node| node.content_at(index)).map(EntryContent::text);
     match command.filter(|_| !is_conflict).map(|(command, _)| command).or(content) {
-        Some(command) => say("command", command, Slot::Text),
+        Some(command) => push_field("command", command, Slot::Text),
         None => {
-            say("command", "unknown: no node has reported it to this console", Slot::Muted);
+            push_field("command", "unknown: no node has reported it to this console", Slot::Muted);
         }
     }
     if let Some(term) = holder.and_then(|node| node.term_at(index)) {
-        say("term", &term.to_string(), Slot::Text);
+        push_field("term", &term.to_string(), Slot::Text);
     }
     if let Some((marked, chain)) = state.entry_history.chain(index).filter(|_| !is_conflict) {
         let until = if marked == index { "here".to_owned() } else { format!("entry {marked}") };
-        say("chain", &format!("{chain}: the log up to {until}"), Slot::Text);
+        push_field("chain", &format!("{chain}: the log up to {until}"), Slot::Text);
     }
     let stages = [
         ("proposed", state.entry_history.proposed_us(index)),
@@ -81,13 +81,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
     ];
     let stages: Vec<_> = stages.iter().filter_map(|(what, us)| Some(format!("{what} {}", clock((*us)?)))).collect();
     if !stages.is_empty() && !is_conflict {
-        say("times", &stages.join(", "), Slot::Text);
+        push_field("times", &stages.join(", "), Slot::Text);
     }
     if let Some(who) = acknowledged(state, &context, index).filter(|_| !is_conflict) {
-        say("on disk", &who, Slot::Text);
+        push_field("on disk", &who, Slot::Text);
     }
-    let why = insight::answer(&state.view, Topic::Entry(index)).reason;
-    say("state", &sanitize(&why.to_string()), if why.is_good() { Slot::Text } else { Slot::Warn });
+    let reason = insight::answer(&state.view, Topic::Entry(index)).reason;
+    push_field("state", &sanitize(&reason.to_string()), if reason.is_good() { Slot::Text } else { Slot::Warn });
     lines.push(Vec::new());
     let wide = usize::from(layout::name_width(state)) + 2;
     for node in &state.view.nodes {

@@ -232,7 +232,7 @@ fn repeat_suffix(line: &EventLine) -> String {
 fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) -> Vec<String> {
     let text = glyphs.spell(event_text(state, line));
     let times = width(&repeat_suffix(line));
-    if line.times > 1 || line.routine.is_some_and(Routine::is_work) {
+    if line.times > 1 || line.routine.is_some_and(Routine::is_normal_work) {
         return vec![truncate_at_word(&text, columns.saturating_sub(times), glyphs)];
     }
     let mut rows = wrap(&text, columns);
@@ -247,14 +247,14 @@ fn wrap_event(state: &State, line: &EventLine, columns: u16, glyphs: &Glyphs) ->
 fn top_serial(state: &State, columns: u16, rows: u16, glyphs: &Glyphs) -> Option<u64> {
     let at = state.events.at?;
     let height = |serial| state.events.line(serial).map_or(1, |line| wrap_event(state, line, columns, glyphs).len());
-    let mut room = usize::from(rows).saturating_sub(height(at.selected));
+    let mut available = usize::from(rows).saturating_sub(height(at.selected));
     let mut top = at.selected;
     let newer = |than: u64| {
         let mut lines = state.events.lines.iter().skip_while(move |line| line.serial <= than);
         lines.find(|line| shows_event(state, line)).map(|line| line.serial)
     };
-    while let Some(next) = newer(top).filter(|next| *next <= at.top && height(*next) <= room) {
-        room -= height(next);
+    while let Some(next) = newer(top).filter(|next| *next <= at.top && height(*next) <= available) {
+        available -= height(next);
         top = next;
     }
     Some(top)

@@ -62,11 +62,11 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
 fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let forecast = &past.forecast;
     let mut lines = Vec::new();
-    let mut say =
+    let mut push_field =
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
-    say("did", &grammar::print(&forecast.operation), Slot::Text);
-    say("when", &clock(past.at_us), Slot::Text);
-    say("expected", &insight::forecast_sentence(&state.view, forecast), Slot::Text);
-    say(outcome_name(past), &insight::outcome_in_words(past), slot(past.judged.as_ref()));
+    push_field("did", &grammar::print(&forecast.operation), Slot::Text);
+    push_field("when", &clock(past.at_us), Slot::Text);
+    push_field("expected", &insight::forecast_sentence(&state.view, forecast), Slot::Text);
+    push_field(outcome_name(past), &insight::outcome_in_words(past), slot(past.judged.as_ref()));
     lines
 }

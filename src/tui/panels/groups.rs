@@ -48,11 +48,11 @@ pub fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
     state.connection.set_groups(groups);
     state.display.invalidate();
-    let place = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
+    let index = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
     if let InputMode::Groups(list) = &mut state.mode
         && list.selected > 0
     {
-        list.selected = place.unwrap_or(0);
+        list.selected = index.unwrap_or(0);
     }
 }
 
@@ -73,9 +73,9 @@ pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect
     let glyphs = state.glyphs();
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());
     let inner = draw_popup(state, theme, &title, &[span("Enter opens  Esc closes", muted)], area, buf);
-    let mut pen = LineWriter::new(buf, inner, 0, state);
-    pen.skip(1).put("search ", theme.style(Slot::Key));
-    draw_input(&mut pen, &list.filter, theme);
+    let mut writer = LineWriter::new(buf, inner, 0, state);
+    writer.skip(1).put("search ", theme.style(Slot::Key));
+    draw_input(&mut writer, &list.filter, theme);
     let all = matching_groups(state);
     let height = usize::from(inner.height.saturating_sub(2)).max(1);
     if all.is_empty() {

@@ -40,7 +40,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
     // Drop the clock if the essential items would not fit otherwise.
     let needed: u16 =
-        first.iter().filter(|one| one.keep >= 10).map(|one| spans_width(&one.short).min(area.width) + 2).sum();
+        first.iter().filter(|one| one.priority >= 10).map(|one| spans_width(&one.short).min(area.width) + 2).sum();
     let mut right = clock(state, theme);
     while needed + 2 + spans_width(&right) > area.width && right.pop().is_some() {}
     let column = area.width.saturating_sub(spans_width(&right) + 1);
@@ -65,10 +65,10 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
         Hosting::Attached => {
             let name = sanitize(&view.name);
             let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
-            all.push(StatusItem { keep: EXPANDABLE, long: vec![span(name, bar)], short });
+            all.push(StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short });
             let band = |word| vec![span(word, theme.style(Slot::Violation))];
             all.push(if state.connection.attachment().is_production {
-                StatusItem { keep: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
+                StatusItem { priority: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
             } else {
                 status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
             });
@@ -108,7 +108,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
         }
     };
     let style = theme.style(slot);
-    StatusItem { keep: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
+    StatusItem { priority: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
 /// Returns how many nodes are up. A node that an injected fault cuts off still runs, so it counts.
@@ -126,7 +126,7 @@ fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
     let short = format!("{} of {} up", up.map_or_else(|| "?".to_owned(), |up| up.to_string()), view.nodes.len());
     let long = if cut_off.is_empty() { short.clone() } else { format!("{short}, {} cut off", cut_off.len()) };
     let style = theme.style(if up == Some(view.nodes.len()) && cut_off.is_empty() { Slot::Ok } else { Slot::Warn });
-    StatusItem { keep: EXPANDABLE, long: vec![span(long, style)], short: vec![span(short, style)] }
+    StatusItem { priority: EXPANDABLE, long: vec![span(long, style)], short: vec![span(short, style)] }
 }
 
 fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
@@ -134,7 +134,7 @@ fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
     let style = theme.style(Slot::Warn);
     let half = |voters: &[NodeId]| format!("{} of {}", voters.len() / 2 + 1, voters.len());
     let long = format!("joint config: needs {} and {}", half(members.outgoing()), half(members.voters()));
-    Some(StatusItem { keep: EXPANDABLE, long: vec![span(long, style)], short: vec![span("joint config", style)] })
+    Some(StatusItem { priority: EXPANDABLE, long: vec![span(long, style)], short: vec![span("joint config", style)] })
 }
 
 /// Describes the session's mode. Returns an empty string if the console started the cluster.
@@ -163,7 +163,7 @@ fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
     let short = cut.filter(|_| state.display.width() < LONG_MODE_WIDTH).unwrap_or(&long);
     let short = vec![span(format!(" {short} "), style)];
     let long = vec![span(format!(" {long} "), style)];
-    Some(StatusItem { keep: 9, long, short })
+    Some(StatusItem { priority: 9, long, short })
 }
 
 /// Returns the age of the oldest report among the nodes that answer.
@@ -187,7 +187,7 @@ fn position(state: &State, position: &Position) -> String {
 /// Returns the right end of the header: the pace, and the cluster's time.
 fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     let view = &state.view;
-    let is_roomy = state.display.width() >= LONG_CLOCK_WIDTH;
+    let is_wide = state.display.width() >= LONG_CLOCK_WIDTH;
     let is_attached = view.session.hosting == Hosting::Attached;
     let pace = match &state.replay {
         Some(here) => return vec![span(position(state, here), theme.style(Slot::Stopped))],
@@ -198,11 +198,11 @@ fn clock(state: &State, theme: &Theme) -> Vec<Span> {
         None if view.stopped => span(" PAUSED ", theme.style(Slot::Stopped)),
         None if view.pace == Pace::REAL => span("real time", theme.style(Slot::Muted)),
         None => {
-            let word = if view.pace.is_slow() && is_roomy { "slow motion" } else { "speed" };
+            let word = if view.pace.is_slow() && is_wide { "slow motion" } else { "speed" };
             span(format!("{word} {}", view.pace), theme.style(Slot::Muted))
         }
     };
-    let name = if is_roomy { "clock " } else { "" };
+    let name = if is_wide { "clock " } else { "" };
     vec![pace, span(format!("  {name}{}", minutes(view.now_us)), theme.style(Slot::Muted))]
 }
 

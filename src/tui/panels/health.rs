@@ -50,18 +50,18 @@ pub(crate) fn summary(state: &State, view: &ClusterView, theme: &Theme) -> Vec<S
     if let (Verdict::Ok { per_second, latency }, false) = (verdict, view.pace.is_slow()) {
         long.push(span(throughput(per_second, latency), theme.style(Slot::Text)));
     }
-    let mut all = vec![StatusItem { keep: 10, long, short }];
+    let mut all = vec![StatusItem { priority: 10, long, short }];
     let is_attached = view.session.hosting == Hosting::Attached;
     let (word, slot) = safety::header_label(&view.safety);
-    let keep = match slot {
+    let priority = match slot {
         Slot::Violation => Some(11),
         Slot::Unknown => is_attached.then_some(8),
         _ => is_attached.then_some(6),
     };
-    all.extend(keep.map(|keep| status_item(keep, vec![span(word, theme.style(slot))])));
+    all.extend(priority.map(|priority| status_item(priority, vec![span(word, theme.style(slot))])));
     all.extend(verdict.is_good().then(|| fault_tolerance(view, theme)));
     let chart = is_attached.then(|| throughput_chart(state, theme)).flatten();
-    all.extend(chart.map(|long| StatusItem { keep: 0, long, short: Vec::new() }));
+    all.extend(chart.map(|long| StatusItem { priority: 0, long, short: Vec::new() }));
     all
 }
 
@@ -79,16 +79,16 @@ fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
         Some(spare) => (counted(spare, "more node", "more nodes"), spare.to_string(), Slot::Text),
     };
     let [long, short] = [long, short].map(|who| vec![span(format!("{who} may fail"), theme.style(slot))]);
-    StatusItem { keep: 7, long, short }
+    StatusItem { priority: 7, long, short }
 }
 
 /// Returns status items for the cause of stalled writes or degraded nodes, then for halts, alarms,
 /// faults and load.
 pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let mut all: Vec<_> = cause(state, view, theme).into_iter().collect();
-    let bad = |keep, short: String, more: String| {
+    let bad = |priority, short: String, more: String| {
         let style = theme.style(Slot::Bad);
-        StatusItem { keep, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
+        StatusItem { priority, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
     };
     let halted = view.nodes.iter().filter_map(|node| match &node.run_state {
         RunState::Halted { why } => Some((node.id, why)),
@@ -107,7 +107,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
         let left = first.left_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
-        all.push(StatusItem { keep: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
+        all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
     if view.session.chaos && view.session.hosting == Hosting::Attached {
         all.push(status_item(7, vec![span("CHAOS ENABLED", theme.style(Slot::Chaos))]));
@@ -123,22 +123,26 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
 }
 
 fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
-    let why = insight::answer(view, Topic::Writes);
+    let reason = insight::answer(view, Topic::Writes);
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let verdict = insight::verdict(view);
     if verdict.is_good() {
         // Do not list cut links when a fault is active, because the fault's own item is shorter.
-        let is_news = |(_, hold): &(_, Hold)| view.faults.is_empty() || !matches!(hold, Hold::Cut { .. });
-        let short = vec![span(sanitize(&why.reason.missing_words()), theme.style(Slot::Warn))];
+        let is_informative = |(_, hold): &(_, Hold)| view.faults.is_empty() || !matches!(hold, Hold::Cut { .. });
+        let short = vec![span(sanitize(&reason.reason.missing_words()), theme.style(Slot::Warn))];
         let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
-        return why.reason.missing().iter().any(is_news).then_some(StatusItem { keep: EXPANDABLE, long, short });
+        return reason.reason.missing().iter().any(is_informative).then_some(StatusItem {
+            priority: EXPANDABLE,
+            long,
+            short,
+        });
     }
-    let may = why.remedy.as_ref().is_some_and(|remedy| policy::of(remedy).is_met(&view.session));
-    let advice = why.remedy_line().filter(|_| may).map_or(key, |line| format!("; try :{line}"));
+    let may = reason.remedy.as_ref().is_some_and(|remedy| policy::of(remedy).is_met(&view.session));
+    let advice = reason.remedy_line().filter(|_| may).map_or(key, |line| format!("; try :{line}"));
     let style = theme.style(if matches!(verdict, Verdict::Stalled { .. }) { Slot::Bad } else { Slot::Warn });
     let [long, short] =
-        [why.reason.to_string(), why.reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);
-    (!is_transient(view)).then_some(StatusItem { keep: EXPANDABLE, long, short })
+        [reason.reason.to_string(), reason.reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);
+    (!is_transient(view)).then_some(StatusItem { priority: EXPANDABLE, long, short })
 }
 
 /// Formats an alarm with the node that raised it.
@@ -157,9 +161,9 @@ pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
 fn throughput_chart(state: &State, theme: &Theme) -> Option<Vec<Span>> {
     let lately = insight::lately(&state.view)?;
     let glyphs = state.glyphs();
-    let most = lately.rates.iter().copied().fold(0.0, f32::max);
+    let max = lately.rates.iter().copied().fold(0.0, f32::max);
     let seconds = lately.rates.len().div_ceil(BARS).max(1);
-    let bar = |part: &[f32]| glyphs.level(f64::from(part.iter().copied().fold(0.0, f32::max) / most));
+    let bar = |part: &[f32]| glyphs.level(f64::from(part.iter().copied().fold(0.0, f32::max) / max));
     let out = vec![
         span("last 60 s ", theme.style(Slot::Muted)),
         span(lately.rates.chunks(seconds).map(bar).collect::<String>(), theme.style(Slot::Info)),

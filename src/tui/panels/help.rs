@@ -31,7 +31,7 @@ use crate::tui::widgets::writer::{LineWriter, draw_input};
 const ORDER: [Context; 12] = [
     Context::Browse,
     Context::Everywhere,
-    Context::Stage,
+    Context::Presentation,
     Context::Replay,
     Context::Drills,
     Context::Timeline,
@@ -63,7 +63,7 @@ pub enum HelpEntry {
     /// An operation's syntax and description.
     Operation(&'static str, Cow<'static, str>),
     /// A symbol and its meaning.
-    Sign(&'static str, &'static str),
+    Symbol(&'static str, &'static str),
     /// A glossary term and its definition.
     Word(&'static str, &'static str),
 }
@@ -76,7 +76,7 @@ impl HelpEntry {
             Self::Key(row) if main_key_rank(row).is_some() => "Main keys",
             Self::Key(row) => row.context.title(),
             Self::Operation(..) => "Operations, typed after :",
-            Self::Sign(..) => "Symbols",
+            Self::Symbol(..) => "Symbols",
             Self::Word(..) => "Glossary",
         }
     }
@@ -85,8 +85,8 @@ impl HelpEntry {
     fn text(&self) -> String {
         match self {
             Self::Key(row) => format!("{} {} {}", row.name, row.help, row.context.title()),
-            Self::Operation(how, what) => format!("{how} {what}"),
-            Self::Sign(sign, what) => format!("{sign} {what}"),
+            Self::Operation(syntax, what) => format!("{syntax} {what}"),
+            Self::Symbol(symbol, what) => format!("{symbol} {what}"),
             Self::Word(word, what) => format!("{word} {what}"),
         }
     }
@@ -146,20 +146,20 @@ pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Binding| {
         let needs_mode = matches!(row.need, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
         (!needs_mode || row.need.is_hinted(state.connection.capabilities()))
-            && (row.context != Context::Stage || state.presentation.is_some())
+            && (row.context != Context::Presentation || state.presentation.is_some())
     };
     let keys = ORDER.into_iter().flat_map(|context| TABLE.iter().filter(move |row| row.context == context));
     let needs_arming = Requirement::Arm.is_hinted(state.connection.capabilities());
-    let operations = state.connection.grammar().help().filter(|(how, what)| {
-        (needs_arming || !how.contains("arm"))
+    let operations = state.connection.grammar().help().filter(|(syntax, what)| {
+        (needs_arming || !syntax.contains("arm"))
             && (state.connection.capabilities().simulation.is_yes() || !what.starts_with("simulated"))
     });
     let signs = symbols(state.glyphs());
     let all = keys
         .filter(concerns)
         .map(HelpEntry::Key)
-        .chain(operations.map(|(how, what)| HelpEntry::Operation(how, what)))
-        .chain(signs.into_iter().map(|(sign, what)| HelpEntry::Sign(sign, what)))
+        .chain(operations.map(|(syntax, what)| HelpEntry::Operation(syntax, what)))
+        .chain(signs.into_iter().map(|(symbol, what)| HelpEntry::Symbol(symbol, what)))
         .chain(glossary().map(|(word, what)| HelpEntry::Word(word, what)));
     let wanted: Vec<String> = filter.split_whitespace().map(str::to_lowercase).collect();
     let fits = |found: &HelpEntry| {
@@ -192,7 +192,7 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page_size:
             prompt::open_with(state, PromptKind::Command, format!("{word} "));
         }
         // Symbols and glossary terms have no action to run.
-        (OverlayAction::Run, Some(HelpEntry::Sign(..) | HelpEntry::Word(..))) => {}
+        (OverlayAction::Run, Some(HelpEntry::Symbol(..) | HelpEntry::Word(..))) => {}
         (OverlayAction::Run, None) | (OverlayAction::Close, _) => state.mode = InputMode::Browse,
         _ => list.selected = action.scroll(list.selected, page_size, entries.len().saturating_sub(1)),
     }
@@ -206,7 +206,7 @@ fn run_binding(state: &mut State, row: &'static Binding) -> Vec<Effect> {
         (Context::Partition, _) => warn(state, "that key works in the partition editor: press p first"),
         (Context::Timeline, _) => warn(state, "that key works in the timeline: press g t first"),
         (Context::Drills, _) => warn(state, "that key works in the drill list: press D first"),
-        (Context::Stage, _) => warn(state, "that key works while scenes are shown: raft-tui --present"),
+        (Context::Presentation, _) => warn(state, "that key works while scenes are shown: raft-tui --present"),
         (Context::Replay, _) => warn(state, "that key works in history: press , first"),
         (Context::Members, _) => warn(state, "that key works in the members editor: press M first"),
         (Context::Prompt, _) => warn(state, "that key works while you type a line: press s or : first"),
@@ -235,9 +235,9 @@ pub(crate) fn draw(state: &State, help: &FilteredList, theme: &Theme, area: Rect
     let note = [span("type to search  Enter runs  Esc closes", muted)];
     let title = if state.view.session.values_masked { "Help (values are masked)" } else { "Help" };
     let inner = draw_popup(state, theme, title, &note, place, buf);
-    let mut pen = LineWriter::new(buf, inner, 0, state);
-    pen.skip(1).put("search ", theme.style(Slot::Key));
-    draw_input(&mut pen, &help.filter, theme);
+    let mut writer = LineWriter::new(buf, inner, 0, state);
+    writer.skip(1).put("search ", theme.style(Slot::Key));
+    draw_input(&mut writer, &help.filter, theme);
     if found.is_empty() {
         LineWriter::new(buf, inner, 2, state).skip(1).put("no matches; press Backspace to edit the search", muted);
     }
@@ -258,11 +258,11 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
             };
             match row.need.met(state.connection.capabilities(), &state.view.session.mode) {
                 Can::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
-                Can::No(why) => (keys, format!("{} ({why})", row.help).into(), [Slot::Placeholder; 2]),
+                Can::No(reason) => (keys, format!("{} ({reason})", row.help).into(), [Slot::Placeholder; 2]),
             }
         }
-        HelpEntry::Operation(how, what) => ((*how).into(), what.clone(), [Slot::Key, Slot::Text]),
-        HelpEntry::Sign(name, what) | HelpEntry::Word(name, what) => {
+        HelpEntry::Operation(syntax, what) => ((*syntax).into(), what.clone(), [Slot::Key, Slot::Text]),
+        HelpEntry::Symbol(name, what) | HelpEntry::Word(name, what) => {
             ((*name).into(), (*what).into(), [Slot::Title, Slot::Text])
         }
     };

@@ -8,7 +8,7 @@ use super::presentation::active_show;
 use super::{prompt, search};
 use crate::model::{Hosting, SessionMode};
 use crate::tui::action::{
-    Action, Binding, BrowseAction, Context, DialogAction, OverlayAction, ReplayAction, StageAction, TABLE,
+    Action, Binding, BrowseAction, Context, DialogAction, OverlayAction, PresentationAction, ReplayAction, TABLE,
     TimelineAction,
 };
 use crate::tui::state::{InputMode, State};
@@ -22,8 +22,8 @@ const LONG_HINTS_WIDTH: u16 = 100;
 
 /// The hints of the main screen that come before all others, in this order.
 const PRIORITY_ACTIONS: [BrowseAction; 12] = {
-    use BrowseAction::{Arm, Clock, Command, Crash, Heal, Load, Menu, Partition, Picture, Restart, Submit, Why};
-    [Arm, Crash, Restart, Partition, Heal, Submit, Clock, Why, Picture, Command, Menu, Load]
+    use BrowseAction::{Arm, Clock, Command, Crash, Diagram, Heal, Load, Menu, Partition, Restart, Submit, Why};
+    [Arm, Crash, Restart, Partition, Heal, Submit, Clock, Why, Diagram, Command, Menu, Load]
 };
 
 pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
@@ -35,12 +35,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
 }
 
 pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let on_stage = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
-    let in_past = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
+    let is_presenting = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
+    let is_replaying = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
     let context = match () {
         () if state.menu.is_some() => Context::Overlay,
-        () if on_stage => Context::Stage,
-        () if in_past => Context::Replay,
+        () if is_presenting => Context::Presentation,
+        () if is_replaying => Context::Replay,
         () => key_context(&state.mode),
     };
     let in_detail = matches!(state.mode, InputMode::Detail { .. });
@@ -59,7 +59,7 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         let met = row.need.met(state.connection.capabilities(), &state.view.session.mode).is_yes();
         let (key, word) = if met { (Slot::Key, Slot::Hint) } else { (Slot::Placeholder, Slot::Placeholder) };
         let mut text = row.hint.unwrap_or("");
-        if matches!(row.action, Action::Browse(BrowseAction::Clock) | Action::Stage(StageAction::Hold))
+        if matches!(row.action, Action::Browse(BrowseAction::Clock) | Action::Presentation(PresentationAction::Hold))
             && state.view.stopped
         {
             text = "resume";
@@ -81,7 +81,7 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
             text = "quit (the cluster keeps running)";
         }
         let mut keys = state.keymap.shown(row);
-        if row.action == Action::Browse(BrowseAction::Picture) {
+        if row.action == Action::Browse(BrowseAction::Diagram) {
             // Show only the prefix key, which opens the menu of views.
             keys = keys.split(' ').next().unwrap_or_default().to_owned().into();
         }
@@ -93,15 +93,15 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         others.iter().partition(|row| row.action == Action::Browse(BrowseAction::Help));
     let out: Vec<_> = help.into_iter().chain([*out]).map(|row| hint(row).to_vec()).collect();
     let out = out.join(&span("  ", theme.style(Slot::Hint)));
-    let mut pen = LineWriter::new(buf, area, 0, state);
-    pen.skip(1);
+    let mut writer = LineWriter::new(buf, area, 0, state);
+    writer.skip(1);
     let end = area.right().saturating_sub(spans_width(&out) + 1);
     for row in others {
         let spans = hint(row);
-        if pen.column() + spans_width(&spans) + 1 > end {
+        if writer.column() + spans_width(&spans) + 1 > end {
             break;
         }
-        pen.spans(&spans).skip(2);
+        writer.spans(&spans).skip(2);
     }
-    pen.to(end).spans(&out);
+    writer.to(end).spans(&out);
 }

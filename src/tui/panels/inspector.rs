@@ -33,16 +33,16 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let title = format!("Node {}", node.id);
     let frame = PaneFrame { title: &title, note: &[], focused: false, boxed: true };
     let inner = draw_frame(state, theme, area, buf, &frame);
-    let room = inset(inner);
-    let mut lines = node_lines(&context, node, room.width);
-    let hidden = lines.len().saturating_sub(usize::from(room.height));
+    let content_area = inset(inner);
+    let mut lines = node_lines(&context, node, content_area.width);
+    let hidden = lines.len().saturating_sub(usize::from(content_area.height));
     if hidden > 0 {
-        let keep = usize::from(room.height).saturating_sub(1);
+        let keep = usize::from(content_area.height).saturating_sub(1);
         let more = lines.len() - keep;
         lines.truncate(keep);
         lines.push(vec![span(format!("{more} more lines: Enter"), theme.style(Slot::Muted))]);
     }
-    TextView::new(state, &lines).render(room, buf);
+    TextView::new(state, &lines).render(content_area, buf);
 }
 
 /// Draws the leader's latencies and its followers' progress.
@@ -54,7 +54,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
     let title = context.leader.map_or_else(|| String::from("Leader"), |leader| format!("Leader {}", leader.id));
     let inner =
         draw_frame(state, theme, area, buf, &PaneFrame { title: &title, note: &[], focused: false, boxed: true });
-    let room = inset(inner);
+    let available = inset(inner);
     let muted = theme.style(Slot::Muted);
     let mut lines = Vec::new();
     match context.leader {
@@ -76,7 +76,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
             lines.extend(peer_lines(&context, leader));
         }
     }
-    TextView::new(state, &lines).render(room, buf);
+    TextView::new(state, &lines).render(available, buf);
 }
 
 /// Returns the lines about a node's role, run state, connection and alarms.
@@ -111,14 +111,14 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
             context.state.age_us(node).map_or_else(|| String::from("no report yet"), |us| format!("age {}", age(us)));
         let round_trip = reach.round_trip_us.map_or_else(|| String::from(unknown), duration);
         let address = or_unknown(&reach.address);
-        let heard = format!("{old}  rtt {round_trip}");
+        let timings = format!("{old}  rtt {round_trip}");
         // In a narrow panel the timings get their own line, so that changing numbers do not shift
         // the layout.
         if usize::from(columns) >= LABEL_WIDTH + address.chars().count() + 2 + TIMINGS_WIDTH {
-            lines.extend(labeled("at", &format!("{address}  {heard}"), Slot::Text, theme, columns));
+            lines.extend(labeled("at", &format!("{address}  {timings}"), Slot::Text, theme, columns));
         } else {
             lines.extend(labeled("at", &address, Slot::Text, theme, columns));
-            lines.extend(labeled("heard", &heard, Slot::Text, theme, columns));
+            lines.extend(labeled("heard", &timings, Slot::Text, theme, columns));
         }
         lines.extend(labeled(
             "program",
@@ -155,8 +155,8 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
     let time = |us: Option<u64>| or_dash(us.map(duration));
     let vitals = &node.vitals;
     let last = node.last.map(|last| last.index);
-    let mut facts: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
-    facts.extend([
+    let mut fields: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
+    fields.extend([
         (
             "term",
             format!("{}, voted for {}, follows {}", or_dash(node.term), or_dash(node.voted_for), or_dash(node.leader)),
@@ -164,10 +164,10 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
         ("log", format!("last {}  commit {}  apply {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
         ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
     ]);
-    facts.extend(vitals.database.map(|database| ("database", insight::database_words(&database))));
+    fields.extend(vitals.database.map(|database| ("database", insight::database_words(&database))));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines: Vec<_> =
-        facts.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();
+        fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();
     for source in node.missing_sources().filter(|_| node.is_running()) {
         let text = format!("{}: {}", source.name, source.missing.as_deref().unwrap_or_default());
         lines.extend(labeled("missing", &sanitize(&text), Slot::Warn, context.theme, columns));
@@ -179,22 +179,22 @@ fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &OwnReport, col
     let theme = context.theme;
     let is_fresh = context.is_fresh(node);
     let unknown = context.glyphs.unknown;
-    let mut facts = log_fields(&own.status, unknown);
+    let mut fields = log_fields(&own.status, unknown);
     if is_fresh {
-        facts.extend(activity_fields(context, own));
+        fields.extend(activity_fields(context, own));
     }
     let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
     let latency = |latency: Latency| format!("p50 {} p99 {}", time(latency.p50_us), time(latency.p99_us));
-    facts.push(("disk", format!("sync {}, epoch {}", latency(own.metrics.sync), own.status.epoch)));
+    fields.push(("disk", format!("sync {}, epoch {}", latency(own.metrics.sync), own.status.epoch)));
     if node.is_leader() {
-        facts.push(("commit", latency(own.metrics.commit_latency)));
+        fields.push(("commit", latency(own.metrics.commit_latency)));
     }
     let slot = if is_fresh { Slot::Text } else { Slot::Muted };
     let mut lines: Vec<Vec<Span>> =
-        facts.iter().flat_map(|(word, value)| labeled(word, value, slot, theme, columns)).collect();
+        fields.iter().flat_map(|(word, value)| labeled(word, value, slot, theme, columns)).collect();
     if own.status.quarantined {
-        let why = "may have lost entries: it does not vote or count until the leader has repaired its log";
-        lines.extend(wrap(why, columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Quarantined))]));
+        let reason = "may have lost entries: it does not vote or count until the leader has repaired its log";
+        lines.extend(wrap(reason, columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Quarantined))]));
     }
     lines.extend(link_lines(context, node, columns));
     for note in &own.notes {
@@ -233,19 +233,19 @@ fn activity_fields(context: &DrawContext<'_>, own: &OwnReport) -> Vec<(&'static 
     } else {
         format!("election {} of {}", ticks(status.election_elapsed), ticks(status.election_timeout))
     };
-    let mut facts = vec![("timer", timer)];
+    let mut fields = vec![("timer", timer)];
     if matches!(status.role, Role::Candidate | Role::PreCandidate) {
         let votes: Vec<String> = status.votes.iter().map(ToString::to_string).collect();
-        facts.push(("votes", format!("{} of {}: {}", votes.len(), context.view.quorum(), votes.join(" "))));
+        fields.push(("votes", format!("{} of {}: {}", votes.len(), context.view.quorum(), votes.join(" "))));
     }
     if let Some((done, all)) = status.receiving {
-        facts.push(("receives", format!("snapshot, {} of {} ({}%)", size(done), size(all), percent(done, all))));
+        fields.push(("receives", format!("snapshot, {} of {} ({}%)", size(done), size(all), percent(done, all))));
     }
     let (received, sent) = (rate(metrics.in_per_second), rate(metrics.out_per_second));
     let all_in = metrics.messages_in;
     let all_out = metrics.messages_out;
-    facts.push(("messages", format!("in {received}/s ({all_in}), out {sent}/s ({all_out})")));
-    facts
+    fields.push(("messages", format!("in {received}/s ({all_in}), out {sent}/s ({all_out})")));
+    fields
 }
 
 /// Returns the lines about faults on the node's links.
@@ -261,8 +261,8 @@ fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<V
         }
         for (from, to) in [(node.id, other), (other, node.id)] {
             for rule in context.view.rules_on(from, to) {
-                let said = links::describe_rule(rule);
-                others.push(format!("{from}{}{to} {said}", context.glyphs.to));
+                let text = links::describe_rule(rule);
+                others.push(format!("{from}{}{to} {text}", context.glyphs.to));
             }
         }
     }
@@ -341,7 +341,7 @@ fn members(configuration: &Configuration) -> String {
 /// Returns labeled values for the Raft status fields that the summary omits.
 fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
     let runs = status.terms.iter().rev().take(5).map(|run| format!("{} from {}", run.term, run.first));
-    let mut facts = vec![
+    let mut fields = vec![
         ("members", members(&status.configuration)),
         ("terms", runs.collect::<Vec<_>>().join(", ")),
         ("memory", format!("log {}, not committed {}", size(status.log_bytes), size(status.uncommitted_bytes))),
@@ -349,47 +349,48 @@ fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
         ("log", format!("entries up to version {}", status.log_version.version)),
     ];
     if let Some(node) = status.log_version.waits_for {
-        facts.push(("", format!("newer ones wait for {node}")));
+        fields.push(("", format!("newer ones wait for {node}")));
     }
     if !status.refusals.is_empty() {
-        facts.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
+        fields.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
     }
-    if let Some(why) = &status.halted {
-        facts.push(("halted", sanitize(why)));
+    if let Some(reason) = &status.halted {
+        fields.push(("halted", sanitize(reason)));
     }
-    facts
+    fields
 }
 
 fn metric_fields(metrics: &Metrics) -> Vec<(&'static str, String)> {
     let ago = |us: u64| format!("{} ago", age(us));
-    let mut facts = vec![("leader", format!("last known {}", ago(metrics.since_leader_us)))];
+    let mut fields = vec![("leader", format!("last known {}", ago(metrics.since_leader_us)))];
     if let Some(us) = metrics.uncommitted_us {
-        facts.push(("commit", format!("an entry has waited {}", duration(us))));
+        fields.push(("commit", format!("an entry has waited {}", duration(us))));
     }
     if let Some(us) = metrics.unsynced_us {
-        facts.push(("disk", format!("a write has waited {}", duration(us))));
+        fields.push(("disk", format!("a write has waited {}", duration(us))));
     }
     let recent = &metrics.recent;
     let elections = counted(metrics.elections as usize, "election", "elections");
-    facts.push(("campaigns", format!("{elections} since its start, {} since it last knew a leader", recent.campaigns)));
+    fields
+        .push(("campaigns", format!("{elections} since its start, {} since it last knew a leader", recent.campaigns)));
     let led = recent.led.iter().map(|led| match led.ended {
-        Some(why) => format!("{} ({})", led.term, stepped_down(why)),
+        Some(reason) => format!("{} ({})", led.term, stepped_down(reason)),
         None => format!("{} (at this report)", led.term),
     });
     if !recent.led.is_empty() {
-        facts.push(("led term", led.collect::<Vec<_>>().join(", ")));
+        fields.push(("led term", led.collect::<Vec<_>>().join(", ")));
     }
     for run in &recent.replaced {
         let by = run.by.map_or_else(String::new, |by| format!(" by {by}"));
-        facts.push(("replaced", format!("{} to {}{by} in term {}", run.from, run.to, run.term)));
+        fields.push(("replaced", format!("{} to {}{by} in term {}", run.from, run.to, run.term)));
     }
     let kinds = metrics.messages_by_kind.iter().map(|(kind, received, sent)| format!("{kind} {received}/{sent}"));
-    facts.push(("in/out", kinds.collect::<Vec<_>>().join(", ")));
-    facts
+    fields.push(("in/out", kinds.collect::<Vec<_>>().join(", ")));
+    fields
 }
 
 fn traffic_fields(traffic: &Traffic) -> Vec<(&'static str, String)> {
-    let mut facts = Vec::new();
+    let mut fields = Vec::new();
     for peer in &traffic.peers {
         let bytes = peer
             .bytes
@@ -405,26 +406,26 @@ fn traffic_fields(traffic: &Traffic) -> Vec<(&'static str, String)> {
             ("forged", dropped.forged),
         ];
         let lost: Vec<_> =
-            lost.iter().filter(|(_, count)| *count > 0).map(|(why, count)| format!("{count} {why}")).collect();
+            lost.iter().filter(|(_, count)| *count > 0).map(|(reason, count)| format!("{count} {reason}")).collect();
         let lost = if lost.is_empty() { String::new() } else { format!("; dropped: {}", lost.join(", ")) };
-        facts.push((
+        fields.push((
             "traffic",
             format!("{} {}{bytes}{lost}", peer.id, counted(peer.received as usize, "message", "messages")),
         ));
     }
     if traffic.turned_away + traffic.malformed > 0 {
-        facts.push(("port", format!("{} rejected, {} malformed", traffic.turned_away, traffic.malformed)));
+        fields.push(("port", format!("{} rejected, {} malformed", traffic.turned_away, traffic.malformed)));
     }
-    facts
+    fields
 }
 
-fn environment_fields(surroundings: &Surroundings) -> Vec<(&'static str, String)> {
-    let mut facts = Vec::new();
-    if let Some(disk) = surroundings.disk {
-        facts.push(("space", format!("{} of {} free", size(disk.free_bytes), size(disk.total_bytes))));
+fn environment_fields(environment: &Surroundings) -> Vec<(&'static str, String)> {
+    let mut fields = Vec::new();
+    if let Some(disk) = environment.disk {
+        fields.push(("space", format!("{} of {} free", size(disk.free_bytes), size(disk.total_bytes))));
     }
-    if let Some(days) = surroundings.certificate_days {
-        facts.push((
+    if let Some(days) = environment.certificate_days {
+        fields.push((
             "TLS",
             if days < 0 {
                 String::from("a certificate has expired")
@@ -433,7 +434,7 @@ fn environment_fields(surroundings: &Surroundings) -> Vec<(&'static str, String)
             },
         ));
     }
-    for link in &surroundings.links {
+    for link in &environment.links {
         let round_trip = link.round_trip_us.map_or_else(|| String::from("no reply yet"), duration);
         let clock = link.clock.map_or_else(String::new, |clock| {
             let way = if clock.ahead_us < 0 { "behind" } else { "ahead" };
@@ -441,9 +442,9 @@ fn environment_fields(surroundings: &Surroundings) -> Vec<(&'static str, String)
         });
         let (from, to) = (link.lost_from, link.lost_to);
         let lost = format!("lost {}/{} from it, {}/{} to it", from.lost, from.total, to.lost, to.total);
-        facts.push(("probes", format!("{} {round_trip}, {lost}{clock}", link.peer)));
+        fields.push(("probes", format!("{} {round_trip}, {lost}{clock}", link.peer)));
     }
-    facts
+    fields
 }
 
 /// Returns the remaining details of a node's report, with the report's age.
@@ -458,13 +459,13 @@ pub(crate) fn report_lines(
         .age_us(node)
         .map_or_else(|| String::from("just now, in this process"), |us| format!("{} ago", age(us)));
     let age = if node.is_running() { age } else { String::from("before it stopped") };
-    let mut facts = vec![("reported", age)];
-    facts.extend(raft_fields(&own.status));
-    facts.extend(metric_fields(&own.metrics));
-    facts.extend(own.traffic.iter().flat_map(traffic_fields));
-    facts.extend(environment_fields(&node.surroundings));
+    let mut fields = vec![("reported", age)];
+    fields.extend(raft_fields(&own.status));
+    fields.extend(metric_fields(&own.metrics));
+    fields.extend(own.traffic.iter().flat_map(traffic_fields));
+    fields.extend(environment_fields(&node.surroundings));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines = vec![Vec::new()];
-    lines.extend(facts.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));
+    lines.extend(fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));
     lines
 }

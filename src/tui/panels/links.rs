@@ -100,7 +100,7 @@ impl<'a> LinkCell<'a> {
     }
 
     /// Returns the symbol for the link's state.
-    fn sign(&self) -> &'static str {
+    fn symbol(&self) -> &'static str {
         let glyphs = self.context.glyphs;
         match self.link.reachability {
             Reachability::Unknown if self.is_cut() => glyphs.bad,
@@ -126,7 +126,7 @@ impl<'a> LinkCell<'a> {
     }
 
     /// Describes the link's measurements and injected faults. Returns `None` for a normal link.
-    fn sentence(&self) -> Option<String> {
+    fn description(&self) -> Option<String> {
         let Self { context, from, to, link, .. } = self;
         let rules: Vec<_> = context.view.rules_on(*from, *to).map(describe_rule).collect();
         let injected = if rules.is_empty() { String::from("no fault") } else { format!("fault: {}", rules.join(", ")) };
@@ -178,10 +178,10 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
                 continue;
             }
             let link = LinkCell::new(&context, *from, *to);
-            let text = if has_words { format!("{} {}", link.sign(), link.word()) } else { link.sign().to_owned() };
+            let text = if has_words { format!("{} {}", link.symbol(), link.word()) } else { link.symbol().to_owned() };
             let text = truncate(&text, cell - 1, context.glyphs).into_owned();
             row.push(span(padded(&text, cell), theme.style(link.slot())));
-            notes.extend(link.sentence().map(|text| (text, link.slot())));
+            notes.extend(link.description().map(|text| (text, link.slot())));
         }
         lines.push(row);
     }
@@ -192,8 +192,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.push(vec![span(if is_counted { idle } else { "these members do not report their traffic" }, muted)]);
     } else if notes.is_empty() {
         let is_measured = state.view.nodes.iter().any(|node| !node.surroundings.links.is_empty());
-        let all_is_well = "no link has a fault or recent probe loss";
-        lines.push(vec![span(if is_measured { all_is_well } else { "no node has reported any probes yet" }, muted)]);
+        let healthy_text = "no link has a fault or recent probe loss";
+        lines.push(vec![span(if is_measured { healthy_text } else { "no node has reported any probes yet" }, muted)]);
     }
     for (text, slot) in notes {
         lines.extend(wrap(&text, columns).into_iter().map(|part| vec![span(part, theme.style(slot))]));

@@ -78,50 +78,51 @@ pub struct LogColumn {
     pub width: u16,
 }
 
-/// Returns columns for as many of `indexes` as fit in `room`.
-pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut room: u16) -> Vec<LogColumn> {
+/// Returns columns for as many of `indexes` as fit in `available`.
+pub fn fit_columns(state: &State, indexes: impl Iterator<Item = u64>, mut available: u16) -> Vec<LogColumn> {
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
-    let least = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
+    let min = (digits(term) + 2).max(digits(layout::log_end(state)).min(4)) + 1;
     let shows_values = logs::shows_values(view);
     let column = |index: u64| {
         let labels =
             view.nodes.iter().filter(|_| shows_values).filter_map(|node| logs::label(view, node, Index(index)));
-        let width = labels.map(|label| crate::util::text::width(&label) as u16 + 3).fold(least, u16::max);
-        room = room.checked_sub(width)?;
+        let width = labels.map(|label| crate::util::text::width(&label) as u16 + 3).fold(min, u16::max);
+        available = available.checked_sub(width)?;
         Some(LogColumn { index: Some(index), width })
     };
     indexes.map_while(column).collect()
 }
 
-/// Returns the columns that fit in `room`. While the pane follows the end of the log, an older
+/// Returns the columns that fit in `available`. While the pane follows the end of the log, an older
 /// conflict stays pinned at the left.
 #[must_use]
-pub fn visible_columns(state: &State, room: u16) -> Vec<LogColumn> {
+pub fn visible_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let end = layout::log_end(state);
     if let LogScroll::From(first) = state.panels.log.scroll {
-        return fit_columns(state, first.0.max(1)..=end, room);
+        return fit_columns(state, first.0.max(1)..=end, available);
     }
-    let newest =
-        |from: u64, room: u16| fit_columns(state, (from..=end).rev(), room).into_iter().rev().collect::<Vec<_>>();
+    let newest = |from: u64, available: u16| {
+        fit_columns(state, (from..=end).rev(), available).into_iter().rev().collect::<Vec<_>>()
+    };
     let first_of = |columns: &[LogColumn]| columns.first().and_then(|column| column.index);
-    let all = newest(1, room);
+    let all = newest(1, available);
     let hidden = standouts(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first_of(&all));
     let Some(conflict) = hidden else { return all };
-    let pinned = fit_columns(state, conflict.from..=conflict.to, room * 2 / 5);
+    let pinned = fit_columns(state, conflict.from..=conflict.to, available * 2 / 5);
     if pinned.is_empty() {
         return all;
     }
     let next = conflict.from + pinned.len() as u64;
     let used = pinned.iter().map(|column| column.width).sum::<u16>();
-    [pinned, vec![GAP], newest(next, room.saturating_sub(used + GAP.width))].concat()
+    [pinned, vec![GAP], newest(next, available.saturating_sub(used + GAP.width))].concat()
 }
 
 /// Returns the indexes of the visible log entries.
 #[must_use]
 pub fn visible_indexes(state: &State) -> Vec<u64> {
-    let room = state.areas().log_room(state);
-    visible_columns(state, room).into_iter().filter_map(|column| column.index).collect()
+    let available = state.areas().log_cells_width(state);
+    visible_columns(state, available).into_iter().filter_map(|column| column.index).collect()
 }
 
 /// Returns the entry under the cursor. Without a cursor, returns the selected node's first visible
@@ -145,8 +146,8 @@ pub fn selected_entry(state: &State) -> Option<Index> {
 
 /// Returns the first visible index when `last` is the last visible index.
 fn first_before(state: &State, last: u64) -> u64 {
-    let room = state.areas().log_room(state);
-    fit_columns(state, (1..=last).rev(), room).last().and_then(|column| column.index).unwrap_or(last)
+    let available = state.areas().log_cells_width(state);
+    fit_columns(state, (1..=last).rev(), available).last().and_then(|column| column.index).unwrap_or(last)
 }
 
 /// Returns the first entry that any log still has.
@@ -254,8 +255,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let inner = areas.inner(area);
     let matrix = LogMatrix {
         context: &context,
-        columns: visible_columns(state, areas.log_room(state)),
-        label: areas.log_label(state),
+        columns: visible_columns(state, areas.log_cells_width(state)),
+        label: areas.log_label_width(state),
         standouts: standouts(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
@@ -266,8 +267,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
 }
 
-/// Returns as much of the log's legend as fits in `room`.
-pub(crate) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
+/// Returns as much of the log's legend as fits in `available`.
+pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> {
     let follow = format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow));
     let commit = state.view.leader().and_then(|leader| leader.commit);
     let parts = [
@@ -283,7 +284,7 @@ pub(crate) fn legend(state: &State, theme: &Theme, room: u16) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     for part in parts.into_iter().flatten() {
         let text = format!("{}{part}", if spans.is_empty() { "" } else { "   " });
-        if spans_width(&spans) + width(&text) <= room {
+        if spans_width(&spans) + width(&text) <= available {
             spans.push(span(text, theme.style(Slot::Muted)));
         }
     }
@@ -301,9 +302,9 @@ impl Widget for LogMatrix<'_> {
 }
 
 impl LogMatrix<'_> {
-    /// Returns the x coordinate of the column with index `place`.
-    fn start_of(&self, area: Rect, place: usize) -> u16 {
-        area.x + self.label + self.columns.iter().take(place).map(|column| column.width).sum::<u16>()
+    /// Returns the x coordinate of the column with index `index`.
+    fn start_of(&self, area: Rect, index: usize) -> u16 {
+        area.x + self.label + self.columns.iter().take(index).map(|column| column.width).sum::<u16>()
     }
 
     /// Draws the indexes above the entries. If they overlap, the selected entry and then the newest
@@ -336,17 +337,17 @@ impl LogMatrix<'_> {
             buf.set_style(area, theme.style(Slot::Selection));
         }
         let is_old = state.stale_us(node).is_some() || matches!(node.run_state, RunState::Unreachable { .. });
-        let mut pen = LineWriter::new(buf, area, 0, state);
+        let mut writer = LineWriter::new(buf, area, 0, state);
         if self.label > 0 {
             let (_, style) = context.role(node, true);
-            pen.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2);
-            pen.field(&[span(node.id.to_string(), style)], layout::name_width(state)).skip(1);
-            pen.put(glyphs.node(node), style);
+            writer.field(&[span(if is_selected { glyphs.mark } else { " " }, theme.style(Slot::Key))], 2);
+            writer.field(&[span(node.id.to_string(), style)], layout::name_width(state)).skip(1);
+            writer.put(glyphs.node(node), style);
         }
         let shows_values = logs::shows_values(context.view);
         for column in &self.columns {
             let Some(index) = column.index.map(Index) else {
-                pen.skip(column.width - 1).put(glyphs.ellipsis, theme.style(Slot::Muted));
+                writer.skip(column.width - 1).put(glyphs.ellipsis, theme.style(Slot::Muted));
                 continue;
             };
             let label = shows_values.then(|| logs::label(context.view, node, index)).flatten();
@@ -354,7 +355,7 @@ impl LogMatrix<'_> {
             let (text, style) = cell_text(theme, glyphs, cell(node, context.leader, index), label);
             let style = if is_old { style.remove_modifier(Modifier::BOLD).add_modifier(Modifier::DIM) } else { style };
             let style = if is_selected && self.selected == Some(index) { theme.style(Slot::Cursor) } else { style };
-            pen.skip(1).field(&[span(text, style)], column.width - 1);
+            writer.skip(1).field(&[span(text, style)], column.width - 1);
         }
         self.draw_edges(node.id, area, buf);
     }
@@ -368,9 +369,9 @@ impl LogMatrix<'_> {
         };
         let left = area.x.saturating_add(self.label);
         let right = self.start_of(area, self.columns.len());
-        let of_node = || self.standouts.iter().filter(|one| one.node == node);
-        let before = of_node().filter(|one| one.to < first).map(|one| one.is_conflict).max();
-        let after = of_node().filter(|one| one.from > last).map(|one| one.is_conflict).max();
+        let for_node = || self.standouts.iter().filter(|one| one.node == node);
+        let before = for_node().filter(|one| one.to < first).map(|one| one.is_conflict).max();
+        let after = for_node().filter(|one| one.from > last).map(|one| one.is_conflict).max();
         for (glyph, column, beyond) in [(glyphs.before, left, before), (glyphs.after, right, after)] {
             if let Some(is_conflict) = beyond {
                 let slot = if is_conflict { Slot::EntryConflict } else { Slot::Warn };
@@ -385,10 +386,10 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
     let theme = context.theme;
     let y = inner.height.saturating_sub(1);
     let muted = theme.style(Slot::Muted);
-    let mut pen = LineWriter::new(buf, inner, y, context.state);
-    pen.skip(2);
+    let mut writer = LineWriter::new(buf, inner, y, context.state);
+    writer.skip(2);
     let Some(leader) = context.leader else {
-        pen.put("no leader: no entries are sent", muted);
+        writer.put("no leader: no entries are sent", muted);
         return;
     };
     let text = theme.style(Slot::Text);
@@ -396,15 +397,15 @@ fn draw_leader_line(context: &DrawContext<'_>, inner: Rect, buf: &mut Buffer) {
         leader.followers.iter().flatten().map(|peer| (peer.id, peer.match_index)).collect();
     let nexts: Vec<(NodeId, Option<Index>)> =
         leader.followers.iter().flatten().map(|peer| (peer.id, peer.next_index)).collect();
-    pen.put(&format!("{} knows", leader.id), theme.style(Slot::Leader));
-    pen.put(&format!("  committed {}", or_dash(leader.commit)), text);
+    writer.put(&format!("{} knows", leader.id), theme.style(Slot::Leader));
+    writer.put(&format!("  committed {}", or_dash(leader.commit)), text);
     let one = |(id, index): &(NodeId, Option<Index>)| format!(" {id} {}", or_dash(*index));
     for (word, values) in [("match", matches), ("next", nexts)] {
         let list: String = values.iter().map(one).collect();
-        if u16::try_from(word.len() + list.len() + 3).unwrap_or(u16::MAX) > pen.left() {
+        if u16::try_from(word.len() + list.len() + 3).unwrap_or(u16::MAX) > writer.remaining() {
             return;
         }
-        pen.put(&format!("   {word}"), muted).put(&list, text);
+        writer.put(&format!("   {word}"), muted).put(&list, text);
     }
 }
 
@@ -470,18 +471,18 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
     let start = indices().min().unwrap_or_default().0.min(end.saturating_sub(SPAN_MIN));
     let digits = usize::from(layout::digits(end));
     for (row, node) in (0..inner.height).zip(nodes::visible_nodes(state, usize::from(inner.height))) {
-        let mut pen = LineWriter::new(buf, inner, row, state);
+        let mut writer = LineWriter::new(buf, inner, row, state);
         let name = [span(node.id.to_string(), context.role(node, true).1)];
-        pen.skip(2).field(&name, layout::name_width(state)).skip(1);
+        writer.skip(2).field(&name, layout::name_width(state)).skip(1);
         let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
         let applied = or_dash(node.applied);
         let commit = or_dash(node.commit);
-        pen.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
-        let room = u128::from(pen.left().saturating_sub(1));
-        let cells = |index: u64| (u128::from(index - start) * room / u128::from((end - start).max(1))) as usize;
+        writer.put(&format!("applied {applied:>digits$}  commit {commit:>digits$}  "), theme.style(slot));
+        let available = u128::from(writer.remaining().saturating_sub(1));
+        let cells = |index: u64| (u128::from(index - start) * available / u128::from((end - start).max(1))) as usize;
         let done = node.applied.map_or(0, |index| cells(index.0));
         let rest = node.commit.map_or(0, |index| cells(index.0)).saturating_sub(done);
-        pen.put(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
-        pen.put(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
+        writer.put(&context.glyphs.bar_full.repeat(done), theme.style(Slot::TimerElapsed));
+        writer.put(&context.glyphs.bar_rest.repeat(rest), theme.style(Slot::TimerRest));
     }
 }

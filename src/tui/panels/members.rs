@@ -71,7 +71,7 @@ pub struct MemberRow {
     /// The node's current status.
     pub now: MemberStatus,
     /// The node's status after the change.
-    pub then: MemberStatus,
+    pub planned: MemberStatus,
 }
 
 /// A draft of a membership change. It stores only the edits, so it stays valid when the membership
@@ -79,11 +79,11 @@ pub struct MemberRow {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersDraft {
     /// The requested status of each edited or new node.
-    pub wishes: BTreeMap<NodeId, MemberStatus>,
+    pub edits: BTreeMap<NodeId, MemberStatus>,
     /// The index of the selected node.
     pub cursor: usize,
     /// The reason why the draft could not be applied.
-    pub complaint: Option<String>,
+    pub error: Option<String>,
 }
 
 impl MembersDraft {
@@ -92,12 +92,11 @@ impl MembersDraft {
     pub fn rows(&self, view: &ClusterView) -> Vec<MemberRow> {
         let members = &view.members;
         let mut nodes = members.members();
-        nodes
-            .extend(self.wishes.keys().copied().filter(|node| !members.is_member(*node) && *node >= members.next_id()));
+        nodes.extend(self.edits.keys().copied().filter(|node| !members.is_member(*node) && *node >= members.next_id()));
         let row = |node| {
             let now = MemberStatus::of(node, members);
-            let then = if members.is_joint() { MemberStatus::of(node, &members.after_joint()) } else { now };
-            MemberRow { node, now, then: self.wishes.get(&node).copied().unwrap_or(then) }
+            let planned = if members.is_joint() { MemberStatus::of(node, &members.after_joint()) } else { now };
+            MemberRow { node, now, planned: self.edits.get(&node).copied().unwrap_or(planned) }
         };
         nodes.into_iter().map(row).collect()
     }
@@ -110,18 +109,18 @@ impl MembersDraft {
     }
 
     /// Requests a status for a node, or drops the edit if the node already has that status.
-    pub fn wish(&mut self, row: MemberRow, then: MemberStatus) {
-        if row.now == then {
-            self.wishes.remove(&row.node);
+    pub fn set_status(&mut self, row: MemberRow, planned: MemberStatus) {
+        if row.now == planned {
+            self.edits.remove(&row.node);
         } else {
-            self.wishes.insert(row.node, then);
+            self.edits.insert(row.node, planned);
         }
     }
 
     /// Adds a new voter to the draft and returns its id. A draft can add only one node.
     pub fn add(&mut self, view: &ClusterView) -> NodeId {
         let new = view.members.next_id();
-        self.wishes.entry(new).or_insert(MemberStatus::Voter);
+        self.edits.entry(new).or_insert(MemberStatus::Voter);
         new
     }
 
@@ -129,15 +128,15 @@ impl MembersDraft {
     /// single operation can apply the draft.
     pub fn operation(&self, view: &ClusterView) -> Result<Option<MemberOperation>, String> {
         if view.members.is_joint() {
-            return if self.wishes.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };
+            return if self.edits.is_empty() { Ok(None) } else { Err(ChangeRefusal::UnderWay.to_string()) };
         }
         let rows = self.rows(view);
-        let changed: Vec<_> = rows.iter().filter(|row| row.now != row.then).collect();
+        let changed: Vec<_> = rows.iter().filter(|row| row.now != row.planned).collect();
         let one = |row: &MemberRow| {
             let node = row.node;
-            match (row.now, row.then) {
-                (MemberStatus::Out, then) => {
-                    MemberOperation::Add { node, address: None, learner: then == MemberStatus::Learner }
+            match (row.now, row.planned) {
+                (MemberStatus::Out, planned) => {
+                    MemberOperation::Add { node, address: None, learner: planned == MemberStatus::Learner }
                 }
                 (_, MemberStatus::Voter) => MemberOperation::Promote(node),
                 (_, MemberStatus::Learner) => MemberOperation::Demote(node),
@@ -148,8 +147,8 @@ impl MembersDraft {
             [] => Ok(None),
             [row] => Ok(Some(one(row))),
             [
-                MemberRow { node: old, now: MemberStatus::Voter, then: MemberStatus::Out },
-                MemberRow { node: new, now: MemberStatus::Out, then: MemberStatus::Voter },
+                MemberRow { node: old, now: MemberStatus::Voter, planned: MemberStatus::Out },
+                MemberRow { node: new, now: MemberStatus::Out, planned: MemberStatus::Voter },
             ] => Ok(Some(MemberOperation::Replace { old: *old, new: *new, address: None })),
             _ => Err("make one change or replace one voter at a time: press c to start over".to_owned()),
         }
@@ -168,7 +167,7 @@ pub(crate) fn handle_action(state: &mut State, action: MembersAction, key: Key) 
     let rows = draft.rows(&state.view);
     let last = rows.len().saturating_sub(1);
     draft.cursor = draft.cursor.min(last);
-    draft.complaint = None;
+    draft.error = None;
     let picked = rows.get(draft.cursor).copied();
     match (action, picked) {
         (MembersAction::Up, _) => draft.cursor = draft.cursor.saturating_sub(1),
@@ -176,22 +175,22 @@ pub(crate) fn handle_action(state: &mut State, action: MembersAction, key: Key) 
         (MembersAction::Digit, _) => {
             let digit = if let KeyCode::Char(c) = key.code { c.to_digit(10) } else { None };
             match rows.iter().position(|row| Some(row.node.0) == digit.map(u64::from)) {
-                Some(place) => draft.cursor = place,
+                Some(index) => draft.cursor = index,
                 None => toast(state, Tone::Warn, format!("there is no n{key}")),
             }
         }
-        (MembersAction::Voter, Some(row)) => draft.wish(row, MemberStatus::Voter),
-        (MembersAction::Learner, Some(row)) => draft.wish(row, MemberStatus::Learner),
-        (MembersAction::Remove, Some(row)) => draft.wish(row, MemberStatus::Out),
+        (MembersAction::Voter, Some(row)) => draft.set_status(row, MemberStatus::Voter),
+        (MembersAction::Learner, Some(row)) => draft.set_status(row, MemberStatus::Learner),
+        (MembersAction::Remove, Some(row)) => draft.set_status(row, MemberStatus::Out),
         (MembersAction::Add, _) => {
             let new = draft.add(&state.view);
             draft.cursor = draft.rows(&state.view).iter().position(|row| row.node == new).unwrap_or(0);
         }
         (MembersAction::Replace, Some(row)) => {
-            draft.wish(row, MemberStatus::Out);
+            draft.set_status(row, MemberStatus::Out);
             draft.add(&state.view);
         }
-        (MembersAction::Clear, _) => draft.wishes.clear(),
+        (MembersAction::Clear, _) => draft.edits.clear(),
         (MembersAction::Cancel, _) => state.mode = InputMode::Browse,
         (MembersAction::Write, _) => {
             let line = draft.operation(&state.view).ok().flatten();
@@ -217,16 +216,16 @@ fn apply(state: &mut State) -> Vec<Effect> {
     let operation = match draft.operation(&state.view) {
         Ok(Some(operation)) => operation,
         Ok(None) => {
-            draft.complaint = Some("nothing would change: a adds a node, x removes one, r replaces one".to_owned());
+            draft.error = Some("nothing would change: a adds a node, x removes one, r replaces one".to_owned());
             return Vec::new();
         }
-        Err(why) => {
-            draft.complaint = Some(why);
+        Err(reason) => {
+            draft.error = Some(reason);
             return Vec::new();
         }
     };
     if let Err(refused) = MemberPlan::of(&state.view, &operation) {
-        draft.complaint = Some(sanitize(&refused.why));
+        draft.error = Some(sanitize(&refused.why));
         return Vec::new();
     }
     let is_new = matches!(operation, MemberOperation::Add { .. } | MemberOperation::Replace { .. });
@@ -279,8 +278,8 @@ fn table_row(context: &DrawContext<'_>, row: MemberRow, is_selected: bool) -> Ta
         MemberStatus::Out => span(context.glyphs.unknown, theme.style(Slot::Muted)),
     };
     cells.push(vec![current]);
-    let planned = match row.then {
-        _ if row.now == row.then => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
+    let planned = match row.planned {
+        _ if row.now == row.planned => span(context.glyphs.dot, theme.style(Slot::EntryMissing)),
         MemberStatus::Voter => span("VOTER", theme.style(Slot::Ok)),
         MemberStatus::Learner => span("LEARNER", theme.style(Slot::Info)),
         MemberStatus::Out => span("REMOVED", theme.style(Slot::Bad)),
@@ -300,8 +299,8 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     let sets: Vec<(&str, &[NodeId], Option<NodeId>)> = if members.is_joint() {
         vec![("before", members.outgoing(), None), ("after", members.voters(), None)]
     } else {
-        let then = after.map(|plan| ("then", plan.after.voters(), plan.added));
-        std::iter::once(("now", members.voters(), None)).chain(then).collect()
+        let planned = after.map(|plan| ("then", plan.after.voters(), plan.added));
+        std::iter::once(("now", members.voters(), None)).chain(planned).collect()
     };
     for (y, (word, voters, new)) in (0..).zip(sets) {
         let line = voters_line(context, word, voters, new);
@@ -310,9 +309,9 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     if let Some(gone) = removed_line(context) {
         LineWriter::new(buf, area, 2, state).skip(2).spans(&gone);
     }
-    let (text, style) = match (&draft.complaint, &operation, &plan) {
-        (Some(complaint), ..) => (complaint.clone(), theme.style(Slot::Error)),
-        (None, Err(why), _) => (why.clone(), theme.style(Slot::Error)),
+    let (text, style) = match (&draft.error, &operation, &plan) {
+        (Some(error), ..) => (error.clone(), theme.style(Slot::Error)),
+        (None, Err(reason), _) => (reason.clone(), theme.style(Slot::Error)),
         (None, _, Some(Err(refused))) => (sanitize(&refused.why), theme.style(Slot::Bad)),
         (None, Ok(Some(operation)), Some(Ok(plan))) => {
             let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));

@@ -109,7 +109,7 @@ impl Menu {
 }
 
 impl MenuItem {
-    fn of_action(state: &State, key: Key, row: &Binding) -> Self {
+    fn for_action(state: &State, key: Key, row: &Binding) -> Self {
         let can = row.need.met(state.connection.capabilities(), &state.view.session.mode);
         Self { key, name: row.name, help: row.help, can, choice: MenuChoice::Action(row.action) }
     }
@@ -118,18 +118,18 @@ impl MenuItem {
 impl Menu {
     /// Creates a menu of the keys that can follow `prefix`.
     #[must_use]
-    pub fn of_prefix(state: &State, context: Context, prefix: Key) -> Self {
+    pub fn for_prefix(state: &State, context: Context, prefix: Key) -> Self {
         let items = state.keymap.continuations(context, prefix);
-        let items = items.into_iter().map(|(key, row)| MenuItem::of_action(state, key, row)).collect();
+        let items = items.into_iter().map(|(key, row)| MenuItem::for_action(state, key, row)).collect();
         Self { title: prefix.to_string(), items, filter: None, selected: 0, at: None }
     }
 
     /// Creates a menu of the actions for the selected node.
     #[must_use]
-    pub fn of_node(state: &State, at: Option<Position>) -> Self {
+    pub fn for_node(state: &State, at: Option<Position>) -> Self {
         let node = state.panels.nodes.selected();
         let actions = NODE_ACTIONS.into_iter().filter_map(|(key, action)| {
-            Some(MenuItem::of_action(state, Key::char(key), action::binding(Action::Browse(action))?))
+            Some(MenuItem::for_action(state, Key::char(key), action::binding(Action::Browse(action))?))
         });
         let faults = NODE_FAULTS.into_iter().filter_map(|(key, name, value, help)| {
             let receiver = if value == ">" { other_node(state)?.to_string() } else { String::new() };
@@ -210,7 +210,7 @@ fn handle_action(state: &mut State, menu: Menu, action: OverlayAction) -> Vec<Ef
 fn choose(state: &mut State, item: &MenuItem) -> Vec<Effect> {
     match (&item.choice, item.can) {
         (MenuChoice::Action(action), _) => perform(state, *action, item.key),
-        (MenuChoice::Line(_), Can::No(why)) => warn(state, &format!("{}: {why}", item.name)),
+        (MenuChoice::Line(_), Can::No(reason)) => warn(state, &format!("{}: {reason}", item.name)),
         (MenuChoice::Line(line), Can::Yes) => {
             prompt::open_with(state, PromptKind::Command, line.clone());
             Vec::new()
@@ -244,7 +244,7 @@ pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &
     let items = menu.shown().enumerate().map(|(at, item)| {
         let (key, name, text) = match item.can {
             Can::Yes => (Slot::Key, Slot::Text, item.help),
-            Can::No(why) => (Slot::Placeholder, Slot::Placeholder, why),
+            Can::No(reason) => (Slot::Placeholder, Slot::Placeholder, reason),
         };
         let mut line = vec![
             selection_marker(state, theme, at == menu.selected),

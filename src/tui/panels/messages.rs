@@ -63,8 +63,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     }
     let glyphs = state.glyphs();
     let ids: Vec<NodeId> = state.view.nodes.iter().map(|node| node.id).collect();
-    let room = usize::from(columns).saturating_sub(TIME_WIDTH + TEXT_WIDTH);
-    let step = (room / ids.len().max(1)).clamp(STEP.0, STEP.1);
+    let available = usize::from(columns).saturating_sub(TIME_WIDTH + TEXT_WIDTH);
+    let step = (available / ids.len().max(1)).clamp(STEP.0, STEP.1);
     let place = |node: NodeId| ids.iter().position(|id| *id == node);
     let mut sent: Vec<(NodeId, SentMessage)> =
         state.view.nodes.iter().flat_map(|node| node.sent.iter().map(|message| (node.id, *message))).collect();

@@ -119,7 +119,7 @@ pub enum NodeOrder {
     #[default]
     Id,
     /// The leader, then nodes that are missing or not trusted, then the others.
-    TroubleFirst,
+    Health,
     /// Sorted by lag, largest first.
     Lag,
 }
@@ -130,7 +130,7 @@ impl NodeOrder {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Id => "",
-            Self::TroubleFirst => "by health",
+            Self::Health => "by health",
             Self::Lag => "by lag",
         }
     }
@@ -139,8 +139,8 @@ impl NodeOrder {
     #[must_use]
     pub const fn next(self) -> Self {
         match self {
-            Self::Id => Self::TroubleFirst,
-            Self::TroubleFirst => Self::Lag,
+            Self::Id => Self::Health,
+            Self::Health => Self::Lag,
             Self::Lag => Self::Id,
         }
     }
@@ -154,9 +154,9 @@ pub fn sorted_nodes(state: &State) -> Vec<&NodeView> {
     let leader = view.leader().map(|leader| leader.id);
     match state.panels.nodes.order {
         NodeOrder::Id => {}
-        NodeOrder::TroubleFirst => nodes.sort_by_key(|node| {
-            let is_well = insight::presence(view, node) == Presence::Up && !node.is_quarantined();
-            (Some(node.id) != leader, is_well)
+        NodeOrder::Health => nodes.sort_by_key(|node| {
+            let is_healthy = insight::presence(view, node) == Presence::Up && !node.is_quarantined();
+            (Some(node.id) != leader, is_healthy)
         }),
         NodeOrder::Lag => nodes.sort_by_key(|node| std::cmp::Reverse(view.lag(node))),
     }
@@ -203,8 +203,8 @@ pub fn visible_nodes(state: &State, rows: usize) -> Vec<&NodeView> {
 /// Returns the scroll offset that centers the selected node in `rows` rows.
 #[must_use]
 pub fn first_row(state: &State, all: &[&NodeView], rows: usize) -> usize {
-    let place = all.iter().position(|node| node.id == state.panels.nodes.selected).unwrap_or(0);
-    place.saturating_sub(rows / 2).min(all.len().saturating_sub(rows))
+    let index = all.iter().position(|node| node.id == state.panels.nodes.selected).unwrap_or(0);
+    index.saturating_sub(rows / 2).min(all.len().saturating_sub(rows))
 }
 
 pub(crate) fn cycle_order(state: &mut State) {
@@ -230,27 +230,35 @@ pub(crate) fn select_by_digit(state: &mut State, key: Key) {
 
 type CellFormatter = fn(&DrawContext<'_>, &NodeView) -> Vec<Span>;
 
-/// A column of the node table. Columns with the lowest `keep` are dropped first when space is
+/// A column of the node table. Columns with the lowest `priority` are dropped first when space is
 /// short.
 struct Column {
     /// The column's name in `--columns`.
     name: &'static str,
-    head: &'static str,
+    heading: &'static str,
     width: u16,
-    keep: u8,
-    to_right: bool,
+    priority: u8,
+    is_right_aligned: bool,
     indent: u16,
     cell: CellFormatter,
 }
 
 /// Creates a right-aligned numeric column.
-fn number_column(head: &'static str, keep: u8, digits: u16, cell: CellFormatter) -> Column {
-    Column { name: head, head, width: digits.max(width(head)), keep, to_right: true, indent: 0, cell }
+fn number_column(heading: &'static str, priority: u8, digits: u16, cell: CellFormatter) -> Column {
+    Column {
+        name: heading,
+        heading,
+        width: digits.max(width(heading)),
+        priority,
+        is_right_aligned: true,
+        indent: 0,
+        cell,
+    }
 }
 
 /// Creates a left-aligned text column.
-const fn text_column(head: &'static str, width: u16, keep: u8, cell: CellFormatter) -> Column {
-    Column { name: head, head, width, keep, to_right: false, indent: 0, cell }
+const fn text_column(heading: &'static str, width: u16, priority: u8, cell: CellFormatter) -> Column {
+    Column { name: heading, heading, width, priority, is_right_aligned: false, indent: 0, cell }
 }
 
 impl Column {
@@ -280,12 +288,17 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
         text_column("follows", name.max(7), 5, |c, n| c.value(n, n.leader.filter(|_| n.is_running()))),
         number_column("first", 2, index, |c, n| c.value(n, n.first_index)),
         number_column("log", 19, index, |c, n| {
-            c.value(n, c.by_now(n, n.last.map(|last| last.index), |leader| leader.last.map(|last| last.index)))
+            c.value(
+                n,
+                c.capped_at_leader(n, n.last.map(|last| last.index), |leader| leader.last.map(|last| last.index)),
+            )
         }),
         number_column("durable", 4, index, |c, n| c.value(n, n.status().map(|status| status.durable))),
-        number_column("commit", 18, index, |c, n| c.value(n, c.by_now(n, n.commit, |leader| leader.commit))),
-        number_column("applied", 17, index, |c, n| c.value(n, c.by_now(n, n.applied, |leader| leader.commit)))
-            .named("apply"),
+        number_column("commit", 18, index, |c, n| c.value(n, c.capped_at_leader(n, n.commit, |leader| leader.commit))),
+        number_column("applied", 17, index, |c, n| {
+            c.value(n, c.capped_at_leader(n, n.applied, |leader| leader.commit))
+        })
+        .named("apply"),
         number_column("sent", 16, 5, |c, n| {
             c.value(n, n.own.as_ref().map(|own| short_count(own.metrics.messages_out)))
         }),
@@ -343,30 +356,30 @@ fn polled_columns() -> [Column; 4] {
     ]
 }
 
-/// Selects the columns that fit in `room`, and distributes the spare width among them.
-fn fit_columns(context: &DrawContext<'_>, room: u16, is_joined: bool) -> Vec<Column> {
+/// Selects the columns that fit in `available`, and distributes the spare width among them.
+fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Vec<Column> {
     let mut all = all_columns(context);
     let chosen = &context.state.panels.nodes.columns;
     if chosen.is_empty() && is_joined {
         all.retain(|column| MAIN_COLUMNS.contains(&column.name));
     } else if chosen.is_empty() && context.state.layout.is_automatic() && context.view.pace.is_slow() {
         // Without the diagram, a demo's table also shows what the cards would.
-        all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.keep == ALWAYS || column.name == "timer");
+        all.retain(|column| MAIN_COLUMNS.contains(&column.name) || column.priority == ALWAYS || column.name == "timer");
     }
     if !chosen.is_empty() {
         let place = |column: &Column| chosen.iter().position(|name| name == column.name);
-        all.retain(|column| column.keep == ALWAYS || place(column).is_some());
+        all.retain(|column| column.priority == ALWAYS || place(column).is_some());
         all.sort_by_key(place);
         // Drop the last chosen columns first when space is short.
-        all.iter_mut().rev().zip(0..).for_each(|(column, keep)| column.keep = keep);
+        all.iter_mut().rev().zip(0..).for_each(|(column, priority)| column.priority = priority);
     }
     let used = |all: &[Column]| all.iter().map(|column| column.width + 1).fold(0, u16::saturating_add);
-    while used(&all) > room && all.len() > 1 {
-        let least = (0..all.len()).min_by_key(|at| all[*at].keep).unwrap_or(0);
-        all.remove(least);
+    while used(&all) > available && all.len() > 1 {
+        let min = (0..all.len()).min_by_key(|at| all[*at].priority).unwrap_or(0);
+        all.remove(min);
     }
     // Spare width first lengthens the timer bar for legibility, and then widens the other columns.
-    let mut spare = room.saturating_sub(used(&all));
+    let mut spare = available.saturating_sub(used(&all));
     if let Some(timer) = all.iter_mut().find(|column| column.name == "timer") {
         let more = spare.min(18);
         timer.width += more;
@@ -374,7 +387,7 @@ fn fit_columns(context: &DrawContext<'_>, room: u16, is_joined: bool) -> Vec<Col
     }
     // A left-aligned column needs extra space after a right-aligned one.
     for at in 1..all.len() {
-        if spare > 0 && !all[at].to_right && all[at - 1].to_right {
+        if spare > 0 && !all[at].is_right_aligned && all[at - 1].is_right_aligned {
             all[at].indent = 1;
             all[at].width += 1;
             spare -= 1;
@@ -384,7 +397,7 @@ fn fit_columns(context: &DrawContext<'_>, room: u16, is_joined: bool) -> Vec<Col
     let each = (spare / count).min(3);
     for column in &mut all {
         column.width += if column.name == "timer" { 0 } else { each };
-        column.indent += if column.to_right || column.name == "timer" { 0 } else { each };
+        column.indent += if column.is_right_aligned || column.name == "timer" { 0 } else { each };
     }
     all
 }
@@ -540,12 +553,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let inner = Rect { width: inner.width + 2 * u16::from(areas.is_joined), ..inner };
     let heading = |text: &'static str| vec![span(text, theme.style(Slot::Heading))];
     let mut header = TableRow { cells: vec![Vec::new(), heading("#"), heading("role")], rest: Vec::new() };
-    header.cells.extend(columns.iter().map(|column| heading(column.head)));
+    header.cells.extend(columns.iter().map(|column| heading(column.heading)));
     let mut table_columns = label_columns(state, role_width);
     table_columns.extend(columns.iter().map(|column| TableColumn {
         margin: 1 + column.indent,
         width: column.width - column.indent,
-        is_right_aligned: column.to_right,
+        is_right_aligned: column.is_right_aligned,
     }));
     let visible = visible_nodes(state, rows);
     let selected = visible.iter().position(|node| node.id == state.panels.nodes.selected);

@@ -15,14 +15,14 @@ use crate::tui::widgets::text::{span, tone_style};
 use crate::tui::widgets::writer::LineWriter;
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
-    let mut pen = LineWriter::new(buf, areas.notice, 0, state);
-    pen.skip(1);
+    let mut writer = LineWriter::new(buf, areas.notice, 0, state);
+    writer.skip(1);
     if let Some(toast) = &state.toast {
-        pen.put(&toast.text, tone_style(theme, toast.tone));
+        writer.put(&toast.text, tone_style(theme, toast.tone));
     } else if active_show(state).is_some() {
         // A presentation shows its own text instead of notices.
-    } else if let Some(asked) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
-        pen.put(&format!("waiting: {} {}", asked.line, state.glyphs().ellipsis), theme.style(Slot::Info));
+    } else if let Some(pending) = state.requests.pending().last().filter(|_| areas.events.is_empty()) {
+        writer.put(&format!("waiting: {} {}", pending.line, state.glyphs().ellipsis), theme.style(Slot::Info));
     } else if areas.verdict.is_empty() {
         let view = &*insight::as_running(&state.view);
         let mut all = health::problems(state, view, theme);
@@ -36,10 +36,10 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         all.extend(
             engine_notices(state).into_iter().map(|(text, slot)| status_item(5, vec![span(text, theme.style(slot))])),
         );
-        status_line::write(&mut pen, all);
+        status_line::write(&mut writer, all);
     } else {
         for (text, slot) in engine_notices(state) {
-            pen.put(&text, theme.style(slot)).skip(2);
+            writer.put(&text, theme.style(slot)).skip(2);
         }
     }
 }
@@ -47,11 +47,12 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 /// Returns the state of the cluster's other groups, and the engine's warnings.
 fn engine_notices(state: &State) -> Vec<(String, Slot)> {
     let groups = state.connection.groups().map(|groups| {
-        let is_well = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
+        let is_healthy =
+            groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
         let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
         (
             format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)),
-            if is_well { Slot::Muted } else { Slot::Warn },
+            if is_healthy { Slot::Muted } else { Slot::Warn },
         )
     });
     groups.into_iter().chain(insight::engine_warnings(&state.view).into_iter().map(|text| (text, Slot::Warn))).collect()

@@ -90,7 +90,7 @@ fn line_text(line: &[Span]) -> String {
 
 /// Keeps the rows that match the search, and the heading of a table.
 fn filter_lines(state: &State, of: Detail, theme: &Theme, mut lines: Vec<Vec<Span>>) -> Vec<Vec<Span>> {
-    let words = state.searched();
+    let words = state.search_text();
     if words.is_empty() || lines.is_empty() {
         return lines;
     }
@@ -112,11 +112,11 @@ pub(crate) fn draw(state: &State, of: Detail, scroll: u16, theme: &Theme, area: 
     let (title, lines) = contents(state, of, theme, columns);
     let lines = filter_lines(state, of, theme, lines);
     let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
-    let place = centered(area, columns, rows);
-    let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(place.height.saturating_sub(2)));
+    let popup_area = centered(area, columns, rows);
+    let below = lines.len().saturating_sub(usize::from(scroll) + usize::from(popup_area.height.saturating_sub(2)));
     let note = if below > 0 { format!("{below} more: PgDn  Esc closes") } else { String::from("Esc closes") };
     let note = [span(note, theme.style(Slot::Muted))];
-    let inner = draw_popup(state, theme, &title, &note, place, buf);
+    let inner = draw_popup(state, theme, &title, &note, popup_area, buf);
     TextView::new(state, &lines).scroll(scroll).render(inset(inner), buf);
 }
 
@@ -137,8 +137,8 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
             None => (String::from("Node"), Vec::new()),
         },
         Detail::Entry(_) | Detail::Clients | Detail::Forecasts(_) if state.view.is_polled() => {
-            let why = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
-            let lines = wrap(why, text_width).into_iter();
+            let reason = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
+            let lines = wrap(reason, text_width).into_iter();
             (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
         }
         Detail::Why => (String::from("Why"), diagnosis::lines(state, theme, text_width)),

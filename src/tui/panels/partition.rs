@@ -73,7 +73,7 @@ impl Preset {
 pub struct Strength {
     pub members: usize,
     /// The number of members that are running and not quarantined.
-    pub able: usize,
+    pub available: usize,
     /// The size of a majority of the whole cluster.
     pub quorum: usize,
     /// Whether the group contains the current leader.
@@ -84,7 +84,7 @@ impl Strength {
     /// Returns whether the group can elect a leader and commit.
     #[must_use]
     pub const fn has_quorum(self) -> bool {
-        self.able >= self.quorum
+        self.available >= self.quorum
     }
 }
 
@@ -100,7 +100,7 @@ pub struct PartitionDraft {
     /// The most recently applied preset.
     pub preset: Option<Preset>,
     /// The reason why the draft could not be applied.
-    pub complaint: Option<&'static str>,
+    pub error: Option<&'static str>,
 }
 
 impl PartitionDraft {
@@ -128,7 +128,7 @@ impl PartitionDraft {
         }
         let side = |group: Option<usize>| group.filter(|&group| group < GROUPS).map_or(Side::Alone, Side::Group);
         let places = ids.into_iter().zip(group.into_iter().map(side)).collect();
-        Self { places, cursor: 0, dragged: None, preset: None, complaint: None }
+        Self { places, cursor: 0, dragged: None, preset: None, error: None }
     }
 
     /// Puts all nodes into one group.
@@ -192,10 +192,10 @@ impl PartitionDraft {
     /// Returns the voting strength of `members` when cut off from the other nodes.
     #[must_use]
     pub fn strength(members: &[NodeId], view: &ClusterView) -> Strength {
-        let able = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
+        let available = |id: &&NodeId| view.node(**id).is_some_and(|node| node.is_running() && !node.is_quarantined());
         Strength {
             members: members.len(),
-            able: members.iter().filter(able).count(),
+            available: members.iter().filter(available).count(),
             quorum: view.quorum(),
             leads: view.leader().is_some_and(|leader| members.contains(&leader.id)),
         }
@@ -256,7 +256,7 @@ pub(crate) fn open(state: &mut State) {
 pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key) -> Vec<Effect> {
     let InputMode::Partition(draft) = &mut state.mode else { return Vec::new() };
     let last = draft.places.len().saturating_sub(1);
-    draft.complaint = None;
+    draft.error = None;
     match action {
         PartitionAction::Up => draft.cursor = draft.cursor.saturating_sub(1),
         PartitionAction::Down => draft.cursor = if draft.cursor >= last { 0 } else { draft.cursor + 1 },
@@ -266,9 +266,9 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
             if let KeyCode::Char(c) = key.code
                 && let Some(digit) = c.to_digit(10)
             {
-                let place = draft.places.iter().position(|(id, _)| id.0 == u64::from(digit));
-                match place {
-                    Some(place) => draft.cursor = place,
+                let index = draft.places.iter().position(|(id, _)| id.0 == u64::from(digit));
+                match index {
+                    Some(index) => draft.cursor = index,
                     None => toast(state, Tone::Warn, format!("there is no n{digit}")),
                 }
             }
@@ -286,7 +286,7 @@ pub(crate) fn handle_action(state: &mut State, action: PartitionAction, key: Key
         PartitionAction::Cancel => state.mode = InputMode::Browse,
         PartitionAction::Apply => {
             if !draft.cuts() {
-                draft.complaint = Some("all nodes are in one group: move some with a to f (Esc H heals)");
+                draft.error = Some("all nodes are in one group: move some with a to f (Esc H heals)");
                 return Vec::new();
             }
             let groups = draft.groups();
@@ -316,7 +316,7 @@ pub(crate) fn on_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
     if let (Some(side), Some(place)) = (editor.side_at(mouse.column), draft.places.get_mut(dragged)) {
         place.1 = side;
         draft.preset = None;
-        draft.complaint = None;
+        draft.error = None;
     }
     Vec::new()
 }
@@ -371,27 +371,27 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
         y += 1;
     }
     y += 1;
-    let mut pen = LineWriter::new(buf, inner, y, state);
-    if let Some(complaint) = draft.complaint {
-        pen.skip(2).put(complaint, theme.style(Slot::Error));
+    let mut writer = LineWriter::new(buf, inner, y, state);
+    if let Some(error) = draft.error {
+        writer.skip(2).put(error, theme.style(Slot::Error));
     } else if !draft.cuts() {
-        pen.skip(2).put("all nodes are connected", muted);
+        writer.skip(2).put("all nodes are connected", muted);
     } else {
         let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
         let expected = forecast.map(|forecast| sanitize(&insight::forecast_in_short(&forecast))).unwrap_or_default();
-        pen.skip(2).put(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
+        writer.skip(2).put(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
     }
-    let mut pen = LineWriter::new(buf, inner, y + 1, state);
-    pen.skip(2);
+    let mut writer = LineWriter::new(buf, inner, y + 1, state);
+    writer.skip(2);
     if draft.cuts() {
-        pen.put(
+        writer.put(
             &format!("$ {}", command::line(state.connection.grammar(), &Operation::Partition(draft.groups()))),
             theme.style(Slot::Input),
         );
     }
     if let Some(preset) = draft.preset {
-        pen.put(&format!("   preset: {}", preset.name()), muted);
+        writer.put(&format!("   preset: {}", preset.name()), muted);
     }
 }
 
@@ -423,11 +423,11 @@ fn draw_side(context: &DrawContext<'_>, side: Side, members: &[NodeId], inner: R
         (false, false) => "cannot elect or commit",
     };
     let names: Vec<String> = members.iter().map(ToString::to_string).collect();
-    let mut pen = LineWriter::new(buf, inner, y, context.state);
-    pen.skip(2).field(&[span(name, style)], 6);
+    let mut writer = LineWriter::new(buf, inner, y, context.state);
+    writer.skip(2).field(&[span(name, style)], 6);
     let columns = (inner.width / 4).clamp(10, 24);
-    pen.field(&[span(names.join(" "), theme.style(Slot::Text))], columns).skip(1);
+    writer.field(&[span(names.join(" "), theme.style(Slot::Text))], columns).skip(1);
 
-    pen.field(&[span(word, theme.style(slot))], 14).skip(1);
-    pen.put(then, theme.style(Slot::Muted));
+    writer.field(&[span(word, theme.style(slot))], 14).skip(1);
+    writer.put(then, theme.style(Slot::Muted));
 }

@@ -12,7 +12,7 @@ use ratatui::widgets::Widget;
 use super::{diagram, log};
 use crate::drill::scene::{Scene, Show};
 use crate::model::{Hosting, Operation, OperationId};
-use crate::tui::action::{BrowseAction, StageAction};
+use crate::tui::action::{BrowseAction, PresentationAction};
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
@@ -59,7 +59,7 @@ impl Presentation {
 /// Returns the running presentation, if it is on screen.
 #[must_use]
 pub fn active_show(state: &State) -> Option<&Show> {
-    state.presentation.as_ref().filter(|stage| stage.is_active).map(|stage| &stage.show)
+    state.presentation.as_ref().filter(|presentation| presentation.is_active).map(|presentation| &presentation.show)
 }
 
 /// Resumes the presentation where it was left.
@@ -67,40 +67,40 @@ pub(crate) fn open(state: &mut State) -> Vec<Effect> {
     if state.view.session.hosting == Hosting::Attached {
         return warn(state, "scenes need their own cluster: run raft-tui --present");
     }
-    let Some(stage) = &mut state.presentation else {
+    let Some(presentation) = &mut state.presentation else {
         return warn(state, "to show scenes, run raft-tui --present");
     };
-    stage.is_active = true;
+    presentation.is_active = true;
     state.layout.show_diagram(true);
     step(state)
 }
 
-pub(crate) fn handle_action(state: &mut State, action: StageAction, key: Key) -> Vec<Effect> {
+pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: Key) -> Vec<Effect> {
     let view = state.view.clone();
-    let Some(stage) = &mut state.presentation else { return Vec::new() };
+    let Some(presentation) = &mut state.presentation else { return Vec::new() };
     match action {
-        StageAction::Next => {
-            stage.shows_selection = false;
-            if let Err(why) = stage.show.next(&view) {
-                toast(state, Tone::Warn, why);
+        PresentationAction::Next => {
+            presentation.shows_selection = false;
+            if let Err(reason) = presentation.show.next(&view) {
+                toast(state, Tone::Warn, reason);
             }
         }
-        StageAction::Back => stage.show.back(),
-        StageAction::Hold if view.stopped => return request(state, Operation::Resume),
-        StageAction::Hold => return request(state, Operation::Stop),
-        StageAction::Leave => {
-            stage.is_active = false;
+        PresentationAction::Back => presentation.show.back(),
+        PresentationAction::Hold if view.stopped => return request(state, Operation::Resume),
+        PresentationAction::Hold => return request(state, Operation::Stop),
+        PresentationAction::Leave => {
+            presentation.is_active = false;
             toast(state, Tone::Info, String::from("F5 resumes the scenes"));
         }
-        StageAction::Guess => {
+        PresentationAction::Guess => {
             let KeyCode::Char(digit) = key.code else { return Vec::new() };
-            let said = digit.to_digit(10).map_or(usize::MAX, |digit| digit as usize);
-            if !stage.show.asks() {
-                stage.shows_selection = true;
+            let guess = digit.to_digit(10).map_or(usize::MAX, |digit| digit as usize);
+            if !presentation.show.asks() {
+                presentation.shows_selection = true;
                 return browse::handle_action(state, BrowseAction::Digit, key);
             }
-            if stage.show.choices(&view).iter().any(|(number, _)| *number == said) {
-                stage.show.guess(said);
+            if presentation.show.choices(&view).iter().any(|(number, _)| *number == guess) {
+                presentation.show.guess(guess);
             }
         }
     }
@@ -111,18 +111,20 @@ pub(crate) fn handle_action(state: &mut State, action: StageAction, key: Key) ->
 pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let view = state.view.clone();
     let grammar = state.connection.grammar();
-    let Some(stage) = state.presentation.as_mut().filter(|stage| stage.is_active) else { return Vec::new() };
-    let was_ready = stage.show.is_ready();
-    let next = stage.show.observe(&view, grammar);
-    state.display.invalidate_if(next.is_some() || was_ready != stage.show.is_ready());
+    let Some(presentation) = state.presentation.as_mut().filter(|presentation| presentation.is_active) else {
+        return Vec::new();
+    };
+    let was_ready = presentation.show.is_ready();
+    let next = presentation.show.observe(&view, grammar);
+    state.display.invalidate_if(next.is_some() || was_ready != presentation.show.is_ready());
     let mut effects = Vec::new();
-    let notes = stage.show.notes(&view);
-    if notes != stage.notes {
-        stage.notes.clone_from(&notes);
+    let notes = presentation.show.notes(&view);
+    if notes != presentation.notes {
+        presentation.notes.clone_from(&notes);
         effects.push(Effect::Notes(notes));
     }
     if let Some(operation) = next {
-        stage.show.sent(state.requests.next_id());
+        presentation.show.sent(state.requests.next_id());
         effects.extend(send(state, operation));
     }
     effects
@@ -130,12 +132,15 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
 
 /// Passes an answer to the show. Returns whether the show had sent the operation.
 pub(crate) fn on_answer(state: &mut State, id: OperationId, answer: &crate::model::Answer) -> bool {
-    state.presentation.as_mut().is_some_and(|stage| stage.show.answered(id, answer, state.connection.grammar()))
+    state
+        .presentation
+        .as_mut()
+        .is_some_and(|presentation| presentation.show.answered(id, answer, state.connection.grammar()))
 }
 
 pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let is_tall = area.height >= TALL;
-    let dots = if is_tall { largest_pixels(state) } else { PixelSize::of(state.display.is_ascii()) };
+    let pixel_size = if is_tall { largest_pixels(state) } else { PixelSize::of(state.display.is_ascii()) };
     let mut below = area;
     let mut take = |rows: u16| {
         let rows = rows.min(below.height);
@@ -147,15 +152,15 @@ pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &
     take(u16::from(is_tall));
     // On a small screen, a scene that shows logs has no space for the headline.
     if is_tall || show.scenes.get(show.scene).is_none_or(|scene| !scene.shows_logs) {
-        draw_headline(state, theme, take(dots.rows()), dots, buf);
+        draw_headline(state, theme, take(pixel_size.rows()), pixel_size, buf);
     }
     take(u16::from(is_tall));
     let words = narration(state, show, area.width.saturating_sub(4).min(110));
-    let place = take(NARRATION_HEIGHT.max(words.len() as u16));
+    let index = take(NARRATION_HEIGHT.max(words.len() as u16));
     let lines: Vec<_> = words.into_iter().map(|(line, slot)| vec![spacer(2), span(line, theme.style(slot))]).collect();
-    TextView::new(state, &lines).render(place, buf);
+    TextView::new(state, &lines).render(index, buf);
     let [diagram_area, log_area] = split_rows(below, [Fill(1), Length(log_rows(state, show, below.height))]);
-    let areas = Areas { picture: diagram_area, log: log_area, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
+    let areas = Areas { diagram: diagram_area, log: log_area, nodes: Rect::ZERO, is_joined: false, ..state.areas() };
     diagram::draw(state, theme, &areas, buf);
     log::draw(state, theme, &areas, buf);
 }
@@ -187,9 +192,9 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     let scene = show.scenes.get(show.scene);
     let title = scene.map_or("", |scene| scene.title.as_str());
     let paper = scene.and_then(|scene| scene.paper.as_deref()).map(|paper| format!("  {paper}")).unwrap_or_default();
-    let mut pen = LineWriter::new(buf, row, 0, state);
-    pen.skip(1).put(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
-    pen.put(title, bar.patch(theme.style(Slot::Title))).put(&paper, bar);
+    let mut writer = LineWriter::new(buf, row, 0, state);
+    writer.skip(1).put(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
+    writer.put(title, bar.patch(theme.style(Slot::Title))).put(&paper, bar);
     let mut right = Vec::new();
     if show.score.1 > 0 {
         right.push(span(format!("guesses {} of {}   ", show.score.0, show.score.1), bar));
@@ -199,26 +204,28 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     }
     right.push(span(if show.is_ready() { "PgDn: next" } else { "wait " }, bar));
     let column = row.right().saturating_sub(spans_width(&right) + 1);
-    pen.to(column).spans(&right);
+    writer.to(column).spans(&right);
 }
 
 /// Draws the leader and the term in large letters.
-pub(crate) fn draw_headline(state: &State, theme: &Theme, area: Rect, dots: PixelSize, buf: &mut Buffer) {
+pub(crate) fn draw_headline(state: &State, theme: &Theme, area: Rect, pixel_size: PixelSize, buf: &mut Buffer) {
     let leaders = state.view.self_declared_leaders();
     let (text, slot) = match leaders[..] {
         [_, _, ..] => (format!("{} leaders", leaders.len()), Slot::Bad),
         [leader] => (format!("{} leads  term {}", leader.id, or_dash(leader.term)), Slot::Leader),
         [] => (String::from("No leader"), Slot::Bad),
     };
-    let lines: Vec<_> =
-        big_text::rows(&text, dots).into_iter().map(|line| vec![spacer(2), span(line, theme.style(slot))]).collect();
+    let lines: Vec<_> = big_text::rows(&text, pixel_size)
+        .into_iter()
+        .map(|line| vec![spacer(2), span(line, theme.style(slot))])
+        .collect();
     TextView::new(state, &lines).render(area, buf);
 }
 
 /// Returns the step's narration, its result, and any question for the audience.
 fn narration(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
     let view = &state.view;
-    let (say, then) = show.sentences(view);
+    let (intro, then) = show.sentences(view);
     let mut lines = Vec::new();
     let mut add = |text: &str, slot: Slot| lines.extend(wrap(text, columns).into_iter().map(|line| (line, slot)));
     match show.question(view).filter(|_| show.asks()) {
@@ -227,11 +234,11 @@ fn narration(state: &State, show: &Show, columns: u16) -> Vec<(String, Slot)> {
             let choices = show.choices(view);
             let choices: Vec<String> = choices.iter().map(|(number, what)| format!("{number} {what}")).collect();
             add(&choices.join("   "), Slot::Key);
-            if let Some(said) = guess_text(show, state) {
-                add(&format!("You say: {said}"), Slot::Text);
+            if let Some(guess) = guess_text(show, state) {
+                add(&format!("You say: {guess}"), Slot::Text);
             }
         }
-        None => add(&say, Slot::Title),
+        None => add(&intro, Slot::Title),
     }
     if let Some(then) = then {
         add(&then, Slot::Text);
@@ -255,12 +262,12 @@ fn guess_text(show: &Show, state: &State) -> Option<String> {
 
 /// Returns the audience's guess, and the right answer if the guess was wrong.
 fn verdict(show: &Show, state: &State) -> Option<(String, Slot)> {
-    let said = guess_text(show, state)?;
+    let guess = guess_text(show, state)?;
     let right = choice(show, state, show.guess.right?)?;
     let glyphs = state.glyphs();
-    Some(if said == right {
-        (format!("{} You said {said}.", glyphs.good), Slot::Ok)
+    Some(if guess == right {
+        (format!("{} You said {guess}.", glyphs.good), Slot::Ok)
     } else {
-        (format!("{} You said {said}. The answer is {right}.", glyphs.bad), Slot::Warn)
+        (format!("{} You said {guess}. The answer is {right}.", glyphs.bad), Slot::Warn)
     })
 }

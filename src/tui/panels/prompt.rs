@@ -93,7 +93,7 @@ impl PromptKind {
 #[derive(Clone, Debug)]
 pub struct Prompt {
     pub kind: PromptKind,
-    pub input: tui_input::Input,
+    pub input: Input,
     /// The recalled history entry, counted from the newest, or `None` for newly typed text.
     pub recalled: Option<usize>,
     /// The typed text, saved while the user browses the history.
@@ -269,7 +269,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
     }
     if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
         let chosen = state.connection.attachment().context(name, &state.view);
-        prompt.error = chosen.as_ref().err().map(|why| sanitize(why));
+        prompt.error = chosen.as_ref().err().map(|reason| sanitize(reason));
         return chosen.map(Effect::SwitchContext).into_iter().collect();
     }
     if let Some(hidden) = prompt.hidden {
@@ -399,10 +399,10 @@ pub(crate) fn edit_request(key: Key) -> Option<InputRequest> {
 
 /// Returns `input` with `text` inserted at the cursor, truncating `text` to respect the length
 /// limit.
-pub(crate) fn insert(input: &Input, text: &str, longest: usize) -> Input {
-    let room = longest.saturating_sub(input.value().len());
+pub(crate) fn insert(input: &Input, text: &str, max_len: usize) -> Input {
+    let available = max_len.saturating_sub(input.value().len());
     let (mut value, rest) = split_at_cursor(input);
-    value.extend(text.chars().take(room));
+    value.extend(text.chars().take(available));
     let cursor = value.chars().count();
     Input::new(value + &rest).with_cursor(cursor)
 }
@@ -517,12 +517,12 @@ pub(crate) fn draw(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, bu
     } else if let Some(forecast) = forecast {
         clear(theme, above, buf);
         let slot = if forecast.is_ok() { Slot::Text } else { Slot::Bad };
-        let text = forecast.unwrap_or_else(|why| why);
+        let text = forecast.unwrap_or_else(|reason| reason);
         LineWriter::new(buf, above, 0, state).skip(1).put(&text, theme.style(slot));
-    } else if let Some((how, what)) = usage {
+    } else if let Some((syntax, what)) = usage {
         clear(theme, above, buf);
-        let mut pen = LineWriter::new(buf, above, 0, state);
-        pen.skip(1).put(how, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
+        let mut writer = LineWriter::new(buf, above, 0, state);
+        writer.skip(1).put(syntax, theme.style(Slot::Key)).skip(2).put(&what, theme.style(Slot::Muted));
     }
 }
 
@@ -533,9 +533,9 @@ fn draw_completions(state: &State, completions: &Completions, theme: &Theme, row
         |first: usize| words[first..=*selected].iter().map(|word| usize::from(width(word)) + 2).sum::<usize>();
     let first = (0..*selected).find(|first| columns(*first) < usize::from(row.width)).unwrap_or(*selected);
     clear(theme, row, buf);
-    let mut pen = LineWriter::new(buf, row, 0, state);
+    let mut writer = LineWriter::new(buf, row, 0, state);
     for (at, word) in words.iter().enumerate().skip(first) {
-        pen.put(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
+        writer.put(&format!(" {word} "), theme.style(if at == *selected { Slot::Cursor } else { Slot::Text }));
     }
 }
 
@@ -544,16 +544,16 @@ fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, b
         ":" => String::from(":"),
         label => format!("{label}> "),
     };
-    let mut pen = LineWriter::new(buf, area, 0, state);
-    pen.skip(1).put(&label, theme.style(Slot::Key));
-    draw_input(&mut pen, &prompt.input, theme);
+    let mut writer = LineWriter::new(buf, area, 0, state);
+    writer.skip(1).put(&label, theme.style(Slot::Key));
+    draw_input(&mut writer, &prompt.input, theme);
     if prompt.input.value().is_empty() {
-        pen.skip(1).put(&prompt.kind.placeholder(state.connection.grammar()), theme.style(Slot::Placeholder));
+        writer.skip(1).put(&prompt.kind.placeholder(state.connection.grammar()), theme.style(Slot::Placeholder));
     }
     let hint =
         if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };
-    if pen.left() > width(hint) + 2 {
+    if writer.remaining() > width(hint) + 2 {
         let column = area.right().saturating_sub(width(hint) + 1);
-        pen.to(column).put(hint, theme.style(Slot::Muted));
+        writer.to(column).put(hint, theme.style(Slot::Muted));
     }
 }

@@ -17,7 +17,7 @@ use crate::tui::widgets::writer::{LineWriter, draw_input};
 pub struct Search {
     pub input: tui_input::Input,
     /// Whether keys edit the search text. Enter returns them to the page.
-    pub is_typed: bool,
+    pub is_typing: bool,
 }
 
 /// The filter and selection of a searchable list.
@@ -42,18 +42,18 @@ pub(crate) fn handle_key(state: &mut State, key: Key) -> bool {
     match (&mut state.search, state.keymap.look_up(Context::Prompt, key)) {
         (_, KeyMatch::Action(Action::Global(_))) => return false,
         (Some(_), KeyMatch::Action(Action::Prompt(PromptAction::Cancel))) => state.search = None,
-        (Some(search), KeyMatch::Action(_)) if search.is_typed => search.is_typed = false,
-        (Some(search), _) if search.is_typed => {
+        (Some(search), KeyMatch::Action(_)) if search.is_typing => search.is_typing = false,
+        (Some(search), _) if search.is_typing => {
             if let Some(request) = prompt::edit_request(key) {
                 search.input.handle(request);
             }
         }
         (search, _) if state.keymap.means(key, BrowseAction::Filter) => {
-            search.get_or_insert_with(Search::default).is_typed = true;
+            search.get_or_insert_with(Search::default).is_typing = true;
         }
         _ => return false,
     }
-    let words = state.searched().to_owned();
+    let words = state.search_text().to_owned();
     if let InputMode::Drills(drills) = &mut state.mode {
         *drills = DrillsPanel { pauses: drills.pauses, ..DrillsPanel::matching(&words) };
     } else if let InputMode::Detail { scroll, .. } = &mut state.mode {
@@ -79,14 +79,14 @@ pub(crate) fn edit_filter(help: &mut FilteredList, key: Key) {
 
 /// Draws the search text, with a cursor during editing and followed by the key hints afterwards.
 pub(crate) fn draw(state: &State, search: &Search, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let mut pen = LineWriter::new(buf, area, 0, state);
-    pen.skip(1).put("/", theme.style(Slot::Key));
-    if search.is_typed {
-        draw_input(&mut pen, &search.input, theme);
-        pen.skip(2).put("Enter done  Esc shows all", theme.style(Slot::Muted));
+    let mut writer = LineWriter::new(buf, area, 0, state);
+    writer.skip(1).put("/", theme.style(Slot::Key));
+    if search.is_typing {
+        draw_input(&mut writer, &search.input, theme);
+        writer.skip(2).put("Enter done  Esc shows all", theme.style(Slot::Muted));
     } else {
-        pen.put(state.searched(), theme.style(Slot::Input)).skip(1);
-        let rest = Rect { x: pen.column(), width: pen.left(), ..area };
+        writer.put(state.search_text(), theme.style(Slot::Input)).skip(1);
+        let rest = Rect { x: writer.column(), width: writer.remaining(), ..area };
         hints::draw_keys(state, theme, rest, buf);
     }
 }

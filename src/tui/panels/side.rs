@@ -51,14 +51,15 @@ fn draw_lines(state: &State, theme: &Theme, title: &str, lines: &[Vec<Span>], ar
         return;
     }
     let inner = draw_frame(state, theme, area, buf, &PaneFrame { title, note: &[], focused: false, boxed: true });
-    let room = inset(inner);
-    let height = usize::from(room.height);
+    let content_area = inset(inner);
+    let height = usize::from(content_area.height);
     let fits = if lines.len() > height { height.saturating_sub(1) } else { height };
-    TextView::new(state, &lines[..fits.min(lines.len())]).render(room, buf);
+    TextView::new(state, &lines[..fits.min(lines.len())]).render(content_area, buf);
     if lines.len() > height {
         let more =
             format!("{} more lines: {} shows all", lines.len() - fits, state.keymap.key_of(BrowseAction::Faults));
-        LineWriter::new(buf, room, room.height.saturating_sub(1), state).put(&more, theme.style(Slot::Muted));
+        LineWriter::new(buf, content_area, content_area.height.saturating_sub(1), state)
+            .put(&more, theme.style(Slot::Muted));
     }
 }
 
@@ -105,8 +106,9 @@ pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
     lines
 }
 
-/// Lists active faults, stopped nodes and alarms. `with_meaning` adds a description of each fault.
-pub(crate) fn problem_lines(state: &State, theme: &Theme, with_meaning: bool) -> Vec<Vec<Span>> {
+/// Lists active faults, stopped nodes and alarms. `with_description` adds a description of each
+/// fault.
+pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let warn = theme.style(Slot::Warn);
     let bad = theme.style(Slot::Bad);
@@ -118,7 +120,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_meaning: bool) ->
             line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
         }
         lines.push(line);
-        if let Some((_, what)) = command::usage(state.connection.grammar(), &fault.text).filter(|_| with_meaning) {
+        if let Some((_, what)) = command::usage(state.connection.grammar(), &fault.text).filter(|_| with_description) {
             // Drop the example that follows the description.
             let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
             lines.push(vec![span(format!("   {what}"), muted)]);
@@ -153,12 +155,12 @@ pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Sp
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
             .map(|action| state.keymap.key_of(action));
-        let how = if is_allowed {
+        let syntax = if is_allowed {
             format!("{isolate} isolate  {partition} partition  : any other")
         } else {
             format!("{arm} arms for a drill")
         };
-        lines.push(vec![span(how, muted)]);
+        lines.push(vec![span(syntax, muted)]);
     }
     if state.view.dropped_details > 0 {
         lines.push(vec![span(format!("console too slow: {} events dropped", state.view.dropped_details), muted)]);

@@ -100,7 +100,7 @@ impl Timeline {
     }
 
     /// Moves the cursor by `by_us`. On reaching the present, the timeline follows live data again.
-    pub fn go(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
+    pub fn move_cursor(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
         let now_us = now_us.cast_signed();
         let at_us = self.at_us.unwrap_or(now_us).saturating_add(by_us).max(oldest_us);
         self.at_us = (at_us < now_us).then_some(at_us);
@@ -113,12 +113,12 @@ pub(crate) fn handle_action(state: &mut State, action: TimelineAction) -> Vec<Ef
     let InputMode::Timeline(timeline) = &mut state.mode else { return Vec::new() };
     let span_us = timeline.span_us();
     match action {
-        TimelineAction::Earlier => timeline.go(-span_us / STEPS, now_us, oldest_us),
-        TimelineAction::Later => timeline.go(span_us / STEPS, now_us, oldest_us),
-        TimelineAction::PageEarlier => timeline.go(-span_us / 2, now_us, oldest_us),
-        TimelineAction::PageLater => timeline.go(span_us / 2, now_us, oldest_us),
-        TimelineAction::Closer => timeline.span = timeline.span.saturating_sub(1),
-        TimelineAction::Farther => timeline.span = (timeline.span + 1).min(SPANS.len() - 1),
+        TimelineAction::Earlier => timeline.move_cursor(-span_us / STEPS, now_us, oldest_us),
+        TimelineAction::Later => timeline.move_cursor(span_us / STEPS, now_us, oldest_us),
+        TimelineAction::PageEarlier => timeline.move_cursor(-span_us / 2, now_us, oldest_us),
+        TimelineAction::PageLater => timeline.move_cursor(span_us / 2, now_us, oldest_us),
+        TimelineAction::ZoomIn => timeline.span = timeline.span.saturating_sub(1),
+        TimelineAction::ZoomOut => timeline.span = (timeline.span + 1).min(SPANS.len() - 1),
         TimelineAction::Now => timeline.at_us = None,
         TimelineAction::Past => return replay_at_cursor(state),
         TimelineAction::Mark => mark(state),
@@ -176,7 +176,7 @@ struct Segment {
     /// The label drawn at the start of the run, if it fits.
     word: String,
     /// The symbol that fills the rest of the run.
-    sign: &'static str,
+    symbol: &'static str,
     slot: Slot,
 }
 
@@ -219,42 +219,49 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     let span_name = SPANS.get(timeline.span).map_or("", |(_, name)| *name);
     let note = [span(format!("{span_name}  + - zoom"), muted)];
     let inner = draw_popup(state, theme, "Timeline", &note, area, buf);
-    let room = inset(inner);
+    let content_area = inset(inner);
     let (from_us, to_us) = timeline.window(state.view.now_us);
-    let columns = room.width.saturating_sub(LABEL_WIDTH);
-    if columns == 0 || room.height == 0 {
+    let columns = content_area.width.saturating_sub(LABEL_WIDTH);
+    if columns == 0 || content_area.height == 0 {
         return;
     }
     let glyphs = state.glyphs();
     let lanes = Lanes { state, theme, glyphs, from_us, to_us, columns };
     let cells = lanes.cells();
-    let faults = lanes.placed(&lanes.faults(), room.height.saturating_sub(LANES_HEIGHT + 6).clamp(1, FAULT_ROWS));
+    let faults =
+        lanes.placed(&lanes.faults(), content_area.height.saturating_sub(LANES_HEIGHT + 6).clamp(1, FAULT_ROWS));
     let fault_rows = faults.iter().map(|placed| placed.row + 1).max().unwrap_or(1);
-    lanes.axis(room, buf);
+    lanes.axis(content_area, buf);
     let mut row = 1;
     let mut lane = |word: &'static str, rows: u16, buf: &mut Buffer| {
-        LineWriter::new(buf, room, row, state).put(word, muted);
-        let place = Rect { x: room.x + LABEL_WIDTH, y: room.y + row, width: columns, height: rows };
+        LineWriter::new(buf, content_area, row, state).put(word, muted);
+        let popup_area =
+            Rect { x: content_area.x + LABEL_WIDTH, y: content_area.y + row, width: columns, height: rows };
         row += rows;
-        place.intersection(room)
+        popup_area.intersection(content_area)
     };
-    lanes.stretches(cells.iter().map(|cell| lanes.term(cell)), lane("term", 1, buf), buf);
-    lanes.stretches(cells.iter().map(|cell| lanes.leader(cell)), lane("leader", 1, buf), buf);
+    lanes.draw_segments(cells.iter().map(|cell| lanes.term(cell)), lane("term", 1, buf), buf);
+    lanes.draw_segments(cells.iter().map(|cell| lanes.leader(cell)), lane("leader", 1, buf), buf);
     lanes.notes(&faults, lane("faults", fault_rows, buf), buf);
     let per_second = |cell: &Sample| cell.moment.as_ref()?.per_second.map(f64::from);
     lanes.levels(&cells, per_second, lane("writes/s", 1, buf), buf);
     let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99_us.map(|us| us as f64);
     lanes.levels(&cells, p99_us, lane("p99", 1, buf), buf);
-    lanes.stretches(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
+    lanes.draw_segments(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
     lanes.notes(&lanes.placed(&lanes.marks(), 1), lane("marks", 1, buf), buf);
     let at_us = timeline.at_us.unwrap_or(to_us).clamp(from_us, to_us);
     let column = lanes.column(at_us.min(to_us - 1)).unwrap_or(columns - 1);
     if timeline.at_us.is_some() {
-        let line = Rect { x: room.x + LABEL_WIDTH + column, y: room.y, width: 1, height: row.min(room.height) };
+        let line = Rect {
+            x: content_area.x + LABEL_WIDTH + column,
+            y: content_area.y,
+            width: 1,
+            height: row.min(content_area.height),
+        };
         buf.set_style(line.intersection(buf.area), theme.style(Slot::Selection));
         LineWriter::new(buf, line, 0, state).put(glyphs.below, theme.style(Slot::Key));
     }
-    let [_, below] = split_rows(room, [Length(row.min(room.height)), Fill(1)]);
+    let [_, below] = split_rows(content_area, [Length(row.min(content_area.height)), Fill(1)]);
     lanes.moment(at_us, cells.get(usize::from(column)), timeline.at_us.is_none(), below, buf);
 }
 
@@ -325,30 +332,30 @@ impl Lanes<'_> {
 
     fn term(&self, cell: &Sample) -> Option<Segment> {
         let word = format!("t{}", cell.term?);
-        Some(Segment { word, sign: self.glyphs.horizontal, slot: Slot::Text })
+        Some(Segment { word, symbol: self.glyphs.horizontal, slot: Slot::Text })
     }
 
     fn leader(&self, cell: &Sample) -> Option<Segment> {
         cell.term?;
-        let missing = Segment { word: String::from("none"), sign: self.glyphs.missing, slot: Slot::Warn };
+        let missing = Segment { word: String::from("none"), symbol: self.glyphs.missing, slot: Slot::Warn };
         let led =
-            |leader: NodeId| Segment { word: leader.to_string(), sign: self.glyphs.horizontal, slot: Slot::Leader };
+            |leader: NodeId| Segment { word: leader.to_string(), symbol: self.glyphs.horizontal, slot: Slot::Leader };
         Some(cell.leader.map_or(missing, led))
     }
 
     fn verdict(&self, cell: &Sample) -> Option<Segment> {
-        let (word, sign, slot) = match cell.moment.as_ref()?.writes {
+        let (word, symbol, slot) = match cell.moment.as_ref()?.writes {
             VerdictWord::Ok => ("ok", self.glyphs.horizontal, Slot::Ok),
             VerdictWord::Idle => ("idle", self.glyphs.missing, Slot::Muted),
             VerdictWord::Slow => ("slow", "~", Slot::Warn),
             VerdictWord::Stalled => ("STALLED", self.glyphs.levels[7], Slot::Bad),
             VerdictWord::Unknown => ("unknown", "?", Slot::Unknown),
         };
-        Some(Segment { word: word.into(), sign, slot })
+        Some(Segment { word: word.into(), symbol, slot })
     }
 
     /// Draws a lane as runs of equal values, each starting with its label.
-    fn stretches(&self, cells: impl Iterator<Item = Option<Segment>>, area: Rect, buf: &mut Buffer) {
+    fn draw_segments(&self, cells: impl Iterator<Item = Option<Segment>>, area: Rect, buf: &mut Buffer) {
         let mut runs: Vec<(Option<Segment>, usize)> = Vec::new();
         for cell in cells {
             match runs.last_mut() {
@@ -356,32 +363,32 @@ impl Lanes<'_> {
                 _ => runs.push((cell, 1)),
             }
         }
-        let mut pen = LineWriter::new(buf, area, 0, self.state);
+        let mut writer = LineWriter::new(buf, area, 0, self.state);
         let last = runs.len().saturating_sub(1);
-        for (at, (stretch, count)) in runs.into_iter().enumerate() {
-            let Some(Segment { word, sign, slot }) = stretch else {
-                pen.skip(u16::try_from(count).unwrap_or(u16::MAX));
+        for (at, (segment, count)) in runs.into_iter().enumerate() {
+            let Some(Segment { word, symbol, slot }) = segment else {
+                writer.skip(u16::try_from(count).unwrap_or(u16::MAX));
                 continue;
             };
             let used = usize::from(width(&word));
             // A space separates each run from the next.
-            let gap = if at == last { sign } else { " " };
-            let text = if used < count { word + &sign.repeat(count - used - 1) + gap } else { sign.repeat(count) };
-            pen.put(&text, self.theme.style(slot));
+            let gap = if at == last { symbol } else { " " };
+            let text = if used < count { word + &symbol.repeat(count - used - 1) + gap } else { symbol.repeat(count) };
+            writer.put(&text, self.theme.style(slot));
         }
     }
 
     /// Draws a lane as a bar chart, scaled to the largest visible value.
     fn levels(&self, cells: &[Sample], value: impl Fn(&Sample) -> Option<f64>, area: Rect, buf: &mut Buffer) {
-        let most = cells.iter().filter_map(&value).fold(0.0, f64::max);
-        let mut pen = LineWriter::new(buf, area, 0, self.state);
+        let max = cells.iter().filter_map(&value).fold(0.0, f64::max);
+        let mut writer = LineWriter::new(buf, area, 0, self.state);
         for cell in cells {
-            let sign = match value(cell) {
+            let symbol = match value(cell) {
                 None => " ",
                 Some(value) if value <= 0.0 => self.glyphs.missing,
-                Some(value) => self.glyphs.level(value / most),
+                Some(value) => self.glyphs.level(value / max),
             };
-            pen.put(sign, self.theme.style(Slot::Info));
+            writer.put(symbol, self.theme.style(Slot::Info));
         }
     }
 
@@ -395,14 +402,14 @@ impl Lanes<'_> {
             let long = last - first + 1;
             let text = sanitize(&note.text);
             let shown = width(&text);
-            let sign = self.glyphs.horizontal;
+            let symbol = self.glyphs.horizontal;
             let (extent, text) = match long {
                 1 => (String::from("^"), text),
                 _ if shown + 2 <= long => {
                     let end = if note.to_us.is_none() { self.glyphs.to } else { "]" };
-                    (format!("[{text}{}{end}", sign.repeat(usize::from(long - shown - 2))), String::new())
+                    (format!("[{text}{}{end}", symbol.repeat(usize::from(long - shown - 2))), String::new())
                 }
-                _ => (format!("[{}]", sign.repeat(usize::from(long - 2))), text),
+                _ => (format!("[{}]", symbol.repeat(usize::from(long - 2))), text),
             };
             // Near the right edge, put the text to the left of its marker.
             let is_before = first + width(&extent) + width(&text) > self.columns && first > width(&text);
@@ -419,10 +426,10 @@ impl Lanes<'_> {
 
     fn notes(&self, notes: &[PlacedNote], area: Rect, buf: &mut Buffer) {
         for PlacedNote { row, begins, parts } in notes {
-            let mut pen = LineWriter::new(buf, area, *row, self.state);
-            pen.skip(*begins);
+            let mut writer = LineWriter::new(buf, area, *row, self.state);
+            writer.skip(*begins);
             for (text, slot) in parts {
-                pen.put(text, self.theme.style(*slot));
+                writer.put(text, self.theme.style(*slot));
             }
         }
     }
@@ -470,7 +477,7 @@ impl Lanes<'_> {
     }
 
     /// Draws the time axis, labeled relative to the present.
-    fn axis(&self, room: Rect, buf: &mut Buffer) {
+    fn axis(&self, content_area: Rect, buf: &mut Buffer) {
         let muted = self.theme.style(Slot::Muted);
         let now_us = self.state.view.now_us.cast_signed();
         let parts = if self.columns >= 60 { 5 } else { 2 };
@@ -484,7 +491,7 @@ impl Lanes<'_> {
             };
             let column = LABEL_WIDTH + self.column(at_us.min(self.to_us - 1)).unwrap_or(self.columns);
             let column = if part == parts { column.saturating_sub(width(&text) - 1) } else { column };
-            LineWriter::new(buf, room, 0, self.state).skip(column).put(&text, muted);
+            LineWriter::new(buf, content_area, 0, self.state).skip(column).put(&text, muted);
         }
     }
 
@@ -518,10 +525,10 @@ impl Lanes<'_> {
         let by_then = |line: &&EventLine| is_now || event_time_us(line) <= at_us.min(now_us);
         let lines = self.state.events.lines.iter().rev().filter(by_then);
         for (row, line) in (1..area.height).zip(lines) {
-            let mut pen = LineWriter::new(buf, area, row, self.state);
-            pen.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
-            let text = truncate_at_word(&self.glyphs.spell(&line.text), pen.left(), self.glyphs);
-            pen.put(&text, tone_style(self.theme, line.tone));
+            let mut writer = LineWriter::new(buf, area, row, self.state);
+            writer.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
+            let text = truncate_at_word(&self.glyphs.spell(&line.text), writer.remaining(), self.glyphs);
+            writer.put(&text, tone_style(self.theme, line.tone));
         }
     }
 }

@@ -83,8 +83,8 @@ impl Tour {
 /// Starts the tour, or says why this cluster does not suit it.
 pub fn begin(state: &mut State) {
     if state.view.session.hosting == Hosting::Attached || state.view.is_polled() || state.view.nodes.len() < 3 {
-        let why = "the tour needs its own cluster of at least 3 raft-tui nodes: run raft-tui --tour";
-        return toast(state, Tone::Warn, why.to_owned());
+        let reason = "the tour needs its own cluster of at least 3 raft-tui nodes: run raft-tui --tour";
+        return toast(state, Tone::Warn, reason.to_owned());
     }
     state.tour = Some(Tour::at(TourStep::Leader, &state.view));
 }
@@ -128,10 +128,10 @@ pub(crate) fn step(state: &mut State) -> Vec<Effect> {
         enter(state, Some(next));
         return if pauses { send(state, Operation::Stop) } else { Vec::new() };
     }
-    let has_acted = state.requests.pending().last().is_some_and(|asked| {
-        asked.id + 1 == state.requests.next_id()
+    let has_acted = state.requests.pending().last().is_some_and(|pending| {
+        pending.id + 1 == state.requests.next_id()
             && matches!(
-                (tour.step, &asked.operation),
+                (tour.step, &pending.operation),
                 (TourStep::MinorityWrite, Operation::Submit { .. }) | (TourStep::Heal, Operation::Heal)
             )
     });
@@ -172,12 +172,12 @@ fn card_column(state: &State, areas: &Areas, id: NodeId) -> Option<u16> {
     let seat = state
         .panels
         .diagram
-        .seats()
+        .ring_order()
         .order(&state.view)
         .iter()
         .position(|node| node.id == id)
-        .filter(|_| !areas.picture.is_empty())?;
-    let places = placement::place_nodes(placement::node_area(areas.inner(areas.picture)), state.view.nodes.len());
+        .filter(|_| !areas.diagram.is_empty())?;
+    let places = placement::place_nodes(placement::node_area(areas.inner(areas.diagram)), state.view.nodes.len());
     places.all().get(seat).map(|card| card.x + card.width / 3)
 }
 

@@ -155,9 +155,9 @@ fn down_unreachable_stale_and_paused_nodes_look_different() {
 #[test]
 fn node_without_report_shows_no_numbers() {
     for (width, height) in SIZES {
-        let picture = Screen::new(width, height, views::never_heard()).picture();
-        let row = picture.lines().find_map(|line| line.split_once("n5 ? no data 3m30s")).map(|(_, cells)| cells);
-        let cells = row.unwrap_or_else(|| panic!("{picture}"));
+        let rendered = Screen::new(width, height, views::never_heard()).picture();
+        let row = rendered.lines().find_map(|line| line.split_once("n5 ? no data 3m30s")).map(|(_, cells)| cells);
+        let cells = row.unwrap_or_else(|| panic!("{rendered}"));
         assert!(cells.contains('–') && !cells.contains(|c: char| c.is_ascii_digit()), "{cells}");
     }
     let mut screen = Screen::new(80, 24, views::never_heard());
@@ -309,11 +309,11 @@ fn pause_key_toggles_reachable_nodes() {
 fn crashing_leader_requires_typing_its_name() {
     let mut screen = armed("3c");
     assert_eq!(screen.asked(), []);
-    let picture = screen.picture();
+    let rendered = screen.picture();
     for text in ["crash n3", "loses the leader", "1 of 5 nodes", "prod-eu", "until it is restarted", "type n3"] {
-        assert!(picture.contains(text), "{text} is missing:\n{picture}");
+        assert!(rendered.contains(text), "{text} is missing:\n{rendered}");
     }
-    assert!(picture.contains("one of n1 n2 n4 n5 takes over"), "{picture}");
+    assert!(rendered.contains("one of n1 n2 n4 n5 takes over"), "{rendered}");
     screen.keys("c<enter>");
     assert_eq!(screen.asked(), [], "the key that opened it does not confirm");
     assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.picture());
@@ -423,10 +423,10 @@ fn every_fault_that_loses_leader_needs_confirmation() {
         let mut screen = armed(&format!(":{line}<enter>"));
         assert!(screen.shows(&["loses the leader"]) && screen.shows(&["type n3"]), "{line}:\n{}", screen.picture());
         screen.keys("n3<enter>");
-        let asked = screen.asked();
-        assert_eq!(asked.len(), 1, "{line}");
+        let operations = screen.asked();
+        assert_eq!(operations.len(), 1, "{line}");
         if let Some(resolved) = resolved {
-            assert_eq!(asked, [resolved], "the target is the leader that the dialog named");
+            assert_eq!(operations, [resolved], "the target is the leader that the dialog named");
         }
     }
 }
@@ -462,8 +462,8 @@ fn local_cluster_needs_no_confirmation() {
         view.session.hosting = held;
         let mut screen = Screen::new(80, 24, view);
         screen.keys("3c:crash all<enter>3i1cq");
-        let asked = screen.effects.iter().filter(|effect| matches!(effect, Effect::Ask(_))).count();
-        assert_eq!((asked, screen.effects.last()), (4, Some(&Effect::Quit)));
+        let operations = screen.effects.iter().filter(|effect| matches!(effect, Effect::Ask(_))).count();
+        assert_eq!((operations, screen.effects.last()), (4, Some(&Effect::Quit)));
     }
 }
 
@@ -561,18 +561,18 @@ fn node_recovery_is_logged_as_event() {
         let what = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
         screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent { number, at_us: number, what })));
     }
-    let told: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
-    assert_eq!(told.len(), 4, "{told:?}");
-    assert!(told[0].contains("n5 is unreachable") && told[0].contains("connection refused"));
-    assert_eq!((told[1], told[3]), ("n5 is reachable again", "n5 resumes where it was paused"));
+    let reported: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
+    assert_eq!(reported.len(), 4, "{reported:?}");
+    assert!(reported[0].contains("n5 is unreachable") && reported[0].contains("connection refused"));
+    assert_eq!((reported[1], reported[3]), ("n5 is reachable again", "n5 resumes where it was paused"));
 }
 
 #[test]
 fn text_and_json_status_cover_attached_states() {
     use crate::cli::lines::{Form, InputLine};
-    let asked = InputLine { line: 1, text: String::from("status") };
+    let operations = InputLine { line: 1, text: String::from("status") };
     let commands = crate::machine::default_commands();
-    let status = |form: Form, view| form.answered(&asked, &Answer::Status(std::sync::Arc::new(view)), commands);
+    let status = |form: Form, view| form.answered(&operations, &Answer::Status(std::sync::Arc::new(view)), commands);
     let said = status(Form::Sentences, views::half_heard());
     for text in [
         "n2: last report 3.2s ago",
@@ -659,8 +659,8 @@ fn longer_round_trip_does_not_shift_lines() {
         for node in &mut view.nodes {
             node.reach.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
         }
-        let picture = Screen::new(120, 40, view).picture();
-        picture.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{picture}"))
+        let rendered = Screen::new(120, 40, view).picture();
+        rendered.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{rendered}"))
     };
     assert_eq!(rows(900), rows(123_456));
 }

@@ -80,9 +80,9 @@ fn a_message_moves_from_its_sender_to_its_receiver() {
     assert!(!screen.picture().contains("entry 17"), "what was sent before is not drawn");
     screen.view(sends(&quiet, message(1, MessageKind::AppendEntries, 5, true)));
     let place = |screen: &Screen| {
-        let picture = screen.picture();
-        let line = picture.lines().position(|line| line.contains("entry 17"))?;
-        Some((line, picture.lines().nth(line)?.find("entry 17")?))
+        let rendered = screen.picture();
+        let line = rendered.lines().position(|line| line.contains("entry 17"))?;
+        Some((line, rendered.lines().nth(line)?.find("entry 17")?))
     };
     let mut places = Vec::new();
     for now_ms in (0..=1_000).step_by(100) {
@@ -224,8 +224,8 @@ fn a_link_shows_only_its_newest_message() {
     let next = SentMessage { index: Some(Index(18)), ..message(1, MessageKind::AppendEntries, 6, true) };
     screen.view(sends(&screen.state.view.clone(), next));
     screen.at(500);
-    let picture = screen.picture();
-    assert!(picture.contains("‹ entry 18") && !picture.contains("entry 17"), "{picture}");
+    let rendered = screen.picture();
+    assert!(rendered.contains("‹ entry 18") && !rendered.contains("entry 17"), "{rendered}");
 }
 
 #[test]

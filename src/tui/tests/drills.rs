@@ -48,7 +48,7 @@ fn end() -> DrillResult {
             "  kill whoever leads (crash n3, 6.0s)".into(),
             "    proved   n3 was down and has restarted (epoch 2)".into(),
         ],
-        folder: Ok("/tmp/raft-tui-drill-kill-leader-20260101120000".into()),
+        report_dir: Ok("/tmp/raft-tui-drill-kill-leader-20260101120000".into()),
     }
 }
 

@@ -14,7 +14,7 @@ fn parse_keys(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
     }
     while let Some(due_ms) = input.due_ms() {
         now_ms = due_ms.max(now_ms);
-        input.pass(now_ms, &mut events);
+        input.expire(now_ms, &mut events);
     }
     let name = |event: &UiEvent| match event {
         UiEvent::Key(key) => Some(key.to_string()),

@@ -159,9 +159,9 @@ fn prompt_history_recalls_submitted_lines() {
     screen.keys("<down><down>");
     assert!(screen.shows(&["submit>"]) && !screen.shows(&["submit> SET"]));
     screen.keys("<up><enter>");
-    let asked = screen.asked();
+    let operations = screen.asked();
     screen.keys("S");
-    assert_eq!(screen.asked(), asked, "S repeats the last command");
+    assert_eq!(screen.asked(), operations, "S repeats the last command");
 }
 
 #[test]

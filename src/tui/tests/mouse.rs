@@ -16,9 +16,9 @@ fn mouse(screen: &mut Screen, (column, row): (u16, u16), action: MouseAction) {
 
 /// Returns the screen position of `text`.
 fn position_of(screen: &Screen, text: &str) -> (u16, u16) {
-    let picture = screen.picture();
+    let rendered = screen.picture();
     let (row, line) =
-        picture.lines().enumerate().find(|(_, line)| line.contains(text)).expect("the text should be on screen");
+        rendered.lines().enumerate().find(|(_, line)| line.contains(text)).expect("the text should be on screen");
     let column = line.split(text).next().map_or(0, |before| before.chars().count());
     (
         u16::try_from(column).expect("the coordinate should fit in u16"),
@@ -28,10 +28,10 @@ fn position_of(screen: &Screen, text: &str) -> (u16, u16) {
 
 #[test]
 fn click_selects_node_and_second_click_opens_it() {
-    for picture in [false, true] {
+    for diagram in [false, true] {
         let mut screen = Screen::new(120, 40, views::healthy(5));
-        screen.state.layout.show_diagram(picture);
-        let there = position_of(&screen, if picture { "n4 ○" } else { "n4 " });
+        screen.state.layout.show_diagram(diagram);
+        let there = position_of(&screen, if diagram { "n4 ○" } else { "n4 " });
         mouse(&mut screen, there, MouseAction::Click);
         assert_eq!(screen.state.panels.nodes.selected(), NodeId(4), "{}", screen.picture());
         assert!(matches!(screen.state.mode, InputMode::Browse));
@@ -78,7 +78,7 @@ fn wheel_scrolls_pane_under_pointer() {
     let inside = (areas.events.x + 3, areas.events.y + 2);
     mouse(&mut screen, inside, MouseAction::Down);
     assert!(screen.state.layout.focus() == Pane::Events && screen.state.events.at.is_some());
-    let log = (areas.log.x + areas.log_label(&screen.state) + 3, areas.log.y + 3);
+    let log = (areas.log.x + areas.log_label_width(&screen.state) + 3, areas.log.y + 3);
     mouse(&mut screen, log, MouseAction::Click);
     assert!(
         screen.state.layout.focus() == Pane::Log && screen.state.panels.log.cursor().is_some(),
@@ -102,9 +102,9 @@ fn sgr_mouse_reports_are_parsed() {
         0,
         &mut events,
     );
-    let heard: Vec<_> = events.into_iter().map(|event| format!("{event:?}")).collect();
+    let received: Vec<_> = events.into_iter().map(|event| format!("{event:?}")).collect();
     assert_eq!(
-        heard,
+        received,
         [
             "Mouse(Mouse { column: 11, row: 6, action: Click })",
             "Mouse(Mouse { column: 0, row: 0, action: Down })",

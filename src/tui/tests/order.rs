@@ -27,7 +27,7 @@ fn sort_key_cycles_through_id_health_and_lag() {
     let mut screen = Screen::new(120, 40, troubled());
     assert_eq!(ids(&screen), [1, 2, 3, 4, 5]);
     screen.keys("os");
-    assert_eq!((screen.state.panels.nodes.order(), ids(&screen)), (NodeOrder::TroubleFirst, vec![3, 5, 1, 2, 4]));
+    assert_eq!((screen.state.panels.nodes.order(), ids(&screen)), (NodeOrder::Health, vec![3, 5, 1, 2, 4]));
     assert!(screen.shows(&["Nodes", "by health"]), "{}", screen.picture());
     screen.keys("ggj");
     assert_eq!(screen.state.panels.nodes.selected(), NodeId(5), "keys follow the order that is shown");

@@ -69,8 +69,8 @@ fn conflict_stays_visible_while_following_log() {
 #[test]
 fn log_indexes_are_not_truncated() {
     let screen = Screen::new(120, 40, long_partition(23_694));
-    let picture = screen.picture();
-    let heads = picture
+    let rendered = screen.picture();
+    let heads = rendered
         .lines()
         .skip_while(|line| !line.contains("─ Log "))
         .nth(1)
@@ -255,7 +255,7 @@ fn entry_page_shows_when_each_node_persisted_it() {
     report(&mut view, 61_200_000, end + 1, end + 1, end + 1);
     screen.state.panels.log.set_cursor(Some(Index(end + 1)));
     screen.keys("<tab><enter>");
-    let picture = screen.picture();
-    assert!(screen.shows(&["times", "proposed 01:01.000"]), "{picture}");
-    assert!(screen.shows(&["on disk", &format!("{leader} by 01:01.100"), "by 01:01.200"]), "{picture}");
+    let rendered = screen.picture();
+    assert!(screen.shows(&["times", "proposed 01:01.000"]), "{rendered}");
+    assert!(screen.shows(&["on disk", &format!("{leader} by 01:01.100"), "by 01:01.200"]), "{rendered}");
 }

@@ -29,9 +29,9 @@ fn fault_key_shows_preview_until_enter() {
     ] {
         let mut screen = armed(keys);
         assert_eq!(screen.asked(), []);
-        let picture = screen.picture();
+        let rendered = screen.picture();
         for text in words.into_iter().chain(["prod-eu", "DRILL", "n3 stays leader, writes continue"]) {
-            assert!(picture.contains(text), "{keys}: {text} is missing:\n{picture}");
+            assert!(rendered.contains(text), "{keys}: {text} is missing:\n{rendered}");
         }
         // Repeating the key, pressing a choice key or pasting must not confirm the fault.
         screen.keys("ciyd ");

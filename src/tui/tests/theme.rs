@@ -9,13 +9,13 @@ use crate::tui::theme::lint::{STATUS_SLOTS, lint};
 use crate::tui::theme::{BUILT_IN, Depth, Slot, Theme, preview};
 
 fn parse_error(text: &str) -> String {
-    ThemeFile::parse("themes/x.toml", text).err().map_or_else(String::new, |wrong| wrong.to_string())
+    ThemeFile::parse("themes/x.toml", text).err().map_or_else(String::new, |error| error.to_string())
 }
 
 #[test]
 fn built_in_themes_parse_without_warnings() {
     for (name, text) in BUILT_IN {
-        let file = ThemeFile::parse(name, text).unwrap_or_else(|wrong| panic!("{wrong}"));
+        let file = ThemeFile::parse(name, text).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(file.name, *name);
         assert_eq!(file.warnings, Vec::<String>::new());
     }
@@ -24,7 +24,7 @@ fn built_in_themes_parse_without_warnings() {
 #[test]
 fn base_themes_define_16_color_fallbacks() {
     for (name, text) in BUILT_IN {
-        let file = ThemeFile::parse(name, text).unwrap_or_else(|wrong| panic!("{wrong}"));
+        let file = ThemeFile::parse(name, text).unwrap_or_else(|error| panic!("{error}"));
         if file.inherits.is_some() {
             continue;
         }
@@ -49,10 +49,10 @@ fn built_in_themes_pass_lint() {
 
 #[test]
 fn lint_reports_low_contrast_and_similar_colors() {
-    let folder = tempfile::tempdir().expect("a temporary directory should be created");
+    let dir = tempfile::tempdir().expect("a temporary directory should be created");
     let text = "[meta]\ninherits = \"dark\"\n[palette]\nbg = \"#101418\"\nmuted = \"#303030\"\nleader = \"#D5EC23\"\nbad = \"#D5EC23\"\n";
-    std::fs::write(folder.path().join("mine.toml"), text).expect("a theme is written");
-    let found = lint(&Theme::load("mine", &[folder.path()], Depth::True).expect("the theme should load"));
+    std::fs::write(dir.path().join("mine.toml"), text).expect("a theme is written");
+    let found = lint(&Theme::load("mine", &[dir.path()], Depth::True).expect("the theme should load"));
     assert!(found.iter().any(|what| what.starts_with("ui.muted on ui.bg has a contrast of 1.")), "{found:?}");
     assert!(found.contains(&String::from("role.leader and node.down look alike")), "{found:?}");
 }
@@ -123,27 +123,25 @@ fn parse_errors_include_location_and_suggestion() {
 
 #[test]
 fn slot_falls_back_to_prefix_then_parent_then_text() {
-    let folder = tempfile::tempdir().expect("a temporary directory should be created");
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect("a theme is written");
+    let dir = tempfile::tempdir().expect("a temporary directory should be created");
+    let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).expect("a theme is written");
     write(
         "mine.toml",
         "[meta]\nname = \"mine\"\ninherits = \"dark\"\n[slots]\nrole = \"#010203\"\n\"role.leader\" = \"#040506\"\n",
     );
-    let theme = Theme::load("mine", &[folder.path()], Depth::True).unwrap_or_else(|error| panic!("{error}"));
+    let theme = Theme::load("mine", &[dir.path()], Depth::True).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(theme.style(Slot::Leader).fg, Some(Color::Rgb(4, 5, 6)));
     assert_eq!(theme.style(Slot::Follower).fg, Some(Color::Rgb(1, 2, 3)), "by prefix, before the parent");
     assert_eq!(theme.style(Slot::Ok).fg, Theme::built_in("dark", Depth::True).style(Slot::Ok).fg, "by the parent");
     write("few.toml", "[slots]\n\"ui.fg\" = \"#070809\"\n");
-    let theme = Theme::load("few", &[folder.path()], Depth::True).unwrap_or_else(|error| panic!("{error}"));
+    let theme = Theme::load("few", &[dir.path()], Depth::True).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(theme.style(Slot::Candidate).fg, Some(Color::Rgb(7, 8, 9)), "by the text");
     write("a.toml", "[meta]\ninherits = \"b\"\n");
     write("b.toml", "[meta]\ninherits = \"a\"\n");
-    let circle =
-        Theme::load("a", &[folder.path()], Depth::True).err().map_or_else(String::new, |error| error.to_string());
+    let circle = Theme::load("a", &[dir.path()], Depth::True).err().map_or_else(String::new, |error| error.to_string());
     assert!(circle.contains("inheritance cycle"), "{circle}");
     write("blue.toml", "[meta]\ninherits = \"dark\"\n[palette]\nleader = \"#0A0B0C\"\n");
-    let blue =
-        |depth| Theme::load("blue", &[folder.path()], depth).expect("the theme should load").style(Slot::Leader).fg;
+    let blue = |depth| Theme::load("blue", &[dir.path()], depth).expect("the theme should load").style(Slot::Leader).fg;
     assert_eq!(blue(Depth::True), Some(Color::Rgb(10, 11, 12)), "by the palette");
     assert_eq!(blue(Depth::Indexed), Some(Color::Indexed(232)), "the parent's colour of 256 does not fit any more");
     let missing = Theme::load("drak", &[], Depth::True).err().map_or_else(String::new, |error| error.to_string());
@@ -194,7 +192,7 @@ fn simulate(blindness: [[f64; 3]; 3], color: (u8, u8, u8)) -> (u8, u8, u8) {
 
 #[test]
 fn color_blind_themes_keep_status_colors_distinct() {
-    for (name, least) in [("cvd-dark", 0.12), ("cvd-light", 0.12), ("okabe-ito", 0.07), ("dark", 0.07)] {
+    for (name, min) in [("cvd-dark", 0.12), ("cvd-light", 0.12), ("okabe-ito", 0.07), ("dark", 0.07)] {
         let theme = Theme::built_in(name, Depth::True);
         for blindness in COLOR_BLINDNESS {
             let seen = STATUS_SLOTS.map(|slot| {
@@ -202,7 +200,7 @@ fn color_blind_themes_keep_status_colors_distinct() {
             });
             for (at, one) in seen.iter().enumerate() {
                 let nearest = seen[at + 1..].iter().map(|other| difference(*one, *other)).fold(1.0, f64::min);
-                assert!(nearest >= least, "{name}: {} is {nearest:.3} from another colour", STATUS_SLOTS[at].name());
+                assert!(nearest >= min, "{name}: {} is {nearest:.3} from another colour", STATUS_SLOTS[at].name());
             }
         }
     }

@@ -159,7 +159,7 @@ fn echoed_operations_parse_back() {
     let echoed = |operation: &Operation| line(grammar, operation);
     let partition = echoed(&Operation::Partition(vec![vec![NodeId(1), NodeId(2)], vec![NodeId(3)]]));
     assert_eq!(grammar.parse(&partition).ok().as_ref().map(echoed), Some(partition));
-    assert_eq!(usage(grammar, "load st").map(|(how, _)| how), Some("load stop"));
+    assert_eq!(usage(grammar, "load st").map(|(syntax, _)| syntax), Some("load stop"));
     assert_eq!(usage(grammar, ""), None);
 }
 
@@ -180,10 +180,10 @@ fn repeated_election_attempts_merge_into_one_line() {
         screen.observe(applied(number + 1, at_us + 10_000));
     }
     let lines = &screen.keys("E").state.events.lines.clone();
-    let vain: Vec<_> = lines.iter().filter(|line| line.node != Some(NodeId(3))).collect();
-    let told: Vec<_> = vain.iter().map(|line| (line.node, line.times, line.at_us, line.last_us)).collect();
+    let attempts: Vec<_> = lines.iter().filter(|line| line.node != Some(NodeId(3))).collect();
+    let reported: Vec<_> = attempts.iter().map(|line| (line.node, line.times, line.at_us, line.last_us)).collect();
     let of_all = |node| (Some(NodeId(node)), 14, 3_000_000, 5_600_000);
-    assert_eq!(told, [of_all(4), of_all(4), of_all(5)]);
+    assert_eq!(reported, [of_all(4), of_all(4), of_all(5)]);
     assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.picture());
     assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
 

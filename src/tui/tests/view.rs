@@ -120,9 +120,9 @@ fn ascii_mode_draws_only_ascii() {
                 let mut screen = Screen::new(width, height, view.clone());
                 screen.state.display.set_ascii(true);
                 screen.keys(script);
-                let picture = screen.picture();
-                let odd: Vec<char> = picture.chars().filter(|c| !c.is_ascii()).collect();
-                assert!(odd.is_empty(), "{odd:?} in {width}x{height} after {script}:\n{picture}");
+                let rendered = screen.picture();
+                let odd: Vec<char> = rendered.chars().filter(|c| !c.is_ascii()).collect();
+                assert!(odd.is_empty(), "{odd:?} in {width}x{height} after {script}:\n{rendered}");
             }
         }
     }
@@ -229,10 +229,10 @@ fn unknown_values_are_drawn_as_dashes() {
         .panels
         .nodes
         .set_columns(["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into());
-    let picture = screen.picture();
-    let row = picture.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
+    let rendered = screen.picture();
+    let row = rendered.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
     assert!(row.trim_end().ends_with('–'), "its sync time: {row}");
-    let down = picture.lines().find(|line| line.contains("DOWN")).unwrap_or_default();
+    let down = rendered.lines().find(|line| line.contains("DOWN")).unwrap_or_default();
     assert_eq!(
         down.matches('–').count(),
         4,
@@ -252,10 +252,10 @@ fn header_names_both_competing_leaders() {
 /// Returns a dashboard that has received `text` through every source of strings.
 fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
     let mut screen = Screen::new(width, height, view).story();
-    let happened = |what| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, what }));
-    screen.observe(happened(ClusterEventKind::Note { node: NodeId(1), note: text.to_owned() }));
-    screen.observe(happened(ClusterEventKind::Faults { what: text.to_owned() }));
-    screen.observe(happened(ClusterEventKind::Applied {
+    let cluster_event = |what| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, what }));
+    screen.observe(cluster_event(ClusterEventKind::Note { node: NodeId(1), note: text.to_owned() }));
+    screen.observe(cluster_event(ClusterEventKind::Faults { what: text.to_owned() }));
+    screen.observe(cluster_event(ClusterEventKind::Applied {
         node: NodeId(1),
         index: Index(1),
         after: Index::ZERO,
@@ -316,8 +316,8 @@ fn hostile_text_never_reaches_the_terminal() {
                 terminal.get_frame().buffer_mut().merge(&buffer);
                 terminal.flush().expect("bytes can be written");
                 drop(terminal);
-                if let Err(why) = check_frame_bytes(&bytes) {
-                    panic!("{why}: {text:?} at {width}x{height} after {script}");
+                if let Err(reason) = check_frame_bytes(&bytes) {
+                    panic!("{reason}: {text:?} at {width}x{height} after {script}");
                 }
                 let mut parser =
                     vt100::Parser::new(height.try_into().expect("rows"), width.try_into().expect("columns"), 0);

@@ -22,12 +22,12 @@ pub struct ThemeFileError {
     /// The one-based column number.
     pub column: usize,
     /// The error message, including any suggested correction.
-    pub what: String,
+    pub message: String,
 }
 
 impl fmt::Display for ThemeFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}:{} {}", self.file, self.line, self.column, self.what)
+        write!(f, "{}:{}:{} {}", self.file, self.line, self.column, self.message)
     }
 }
 
@@ -113,10 +113,10 @@ fn distance(one: &str, other: &str) -> usize {
     for (at, letter) in one.chars().enumerate() {
         let mut corner = row[0];
         row[0] = at + 1;
-        for (place, wanted) in other.iter().enumerate() {
-            let best = (corner + usize::from(letter != *wanted)).min(row[place] + 1).min(row[place + 1] + 1);
-            corner = row[place + 1];
-            row[place + 1] = best;
+        for (index, wanted) in other.iter().enumerate() {
+            let best = (corner + usize::from(letter != *wanted)).min(row[index] + 1).min(row[index + 1] + 1);
+            corner = row[index + 1];
+            row[index + 1] = best;
         }
     }
     row[other.len()]
@@ -127,30 +127,30 @@ struct Reader<'a> {
     text: &'a str,
     palette: BTreeMap<String, Color>,
     /// The palette colors that a child theme overrides.
-    renewed: &'a BTreeMap<String, Color>,
+    overrides: &'a BTreeMap<String, Color>,
 }
 
 type Value<'a> = Spanned<DeValue<'a>>;
 
 impl Reader<'_> {
-    fn place(&self, at: usize) -> (usize, usize) {
+    fn position(&self, at: usize) -> (usize, usize) {
         let before = self.text.get(..at).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().unwrap_or("").chars().count() + 1;
         (line, column)
     }
 
-    fn wrong(&self, span: Range<usize>, what: impl Into<String>) -> ThemeFileError {
-        let (line, column) = self.place(span.start);
-        ThemeFileError { file: self.file.to_owned(), line, column, what: what.into() }
+    fn error(&self, span: Range<usize>, message: impl Into<String>) -> ThemeFileError {
+        let (line, column) = self.position(span.start);
+        ThemeFileError { file: self.file.to_owned(), line, column, message: message.into() }
     }
 
     fn string<'v>(&self, value: &'v Value<'_>) -> Result<&'v str, ThemeFileError> {
-        value.get_ref().as_str().ok_or_else(|| self.wrong(value.span(), "expected a quoted string"))
+        value.get_ref().as_str().ok_or_else(|| self.error(value.span(), "expected a quoted string"))
     }
 
     fn table<'v, 'd>(&self, value: &'v Value<'d>) -> Result<&'v DeTable<'d>, ThemeFileError> {
-        value.get_ref().as_table().ok_or_else(|| self.wrong(value.span(), "expected a table"))
+        value.get_ref().as_table().ok_or_else(|| self.error(value.span(), "expected a table"))
     }
 
     fn ansi(&self, value: &Value<'_>) -> Result<Color, ThemeFileError> {
@@ -160,7 +160,7 @@ impl Reader<'_> {
         }
         ANSI.iter().find(|(name, _)| *name == word).map(|(_, color)| *color).ok_or_else(|| {
             let hint = did_you_mean(word, ANSI.iter().map(|(name, _)| *name));
-            self.wrong(value.span(), format!("unknown terminal color \"{word}\"{hint}"))
+            self.error(value.span(), format!("unknown terminal color \"{word}\"{hint}"))
         })
     }
 
@@ -168,7 +168,7 @@ impl Reader<'_> {
         let word = self.string(value)?;
         if let Some(hex) = word.strip_prefix('#') {
             return parse_hex(hex).ok_or_else(|| {
-                self.wrong(value.span(), format!("\"{word}\" is not a valid color: write #rgb or #rrggbb"))
+                self.error(value.span(), format!("\"{word}\" is not a valid color: write #rgb or #rrggbb"))
             });
         }
         if word == "none" {
@@ -182,19 +182,19 @@ impl Reader<'_> {
         }
         let names = self.palette.keys().map(String::as_str).chain(ANSI.iter().map(|(name, _)| *name));
         let hint = did_you_mean(word, names);
-        Err(self.wrong(value.span(), format!("unknown color \"{word}\"{hint}")))
+        Err(self.error(value.span(), format!("unknown color \"{word}\"{hint}")))
     }
 
     fn modifiers(&self, value: &Value<'_>) -> Result<Modifier, ThemeFileError> {
         let Some(array) = value.get_ref().as_array() else {
-            return Err(self.wrong(value.span(), "expected a list such as [\"bold\"]"));
+            return Err(self.error(value.span(), "expected a list such as [\"bold\"]"));
         };
         let mut modifiers = Modifier::empty();
         for item in array {
             let word = self.string(item)?;
             let Some((_, modifier)) = MODIFIERS.iter().find(|(name, _)| *name == word) else {
                 let hint = did_you_mean(word, MODIFIERS.iter().map(|(name, _)| *name));
-                return Err(self.wrong(item.span(), format!("unknown modifier \"{word}\"{hint}")));
+                return Err(self.error(item.span(), format!("unknown modifier \"{word}\"{hint}")));
             };
             modifiers |= *modifier;
         }
@@ -203,7 +203,7 @@ impl Reader<'_> {
 
     fn c256(&self, value: &Value<'_>) -> Result<u8, ThemeFileError> {
         let number = value.get_ref().as_integer().and_then(|number| number.as_str().parse::<u8>().ok());
-        number.ok_or_else(|| self.wrong(value.span(), "c256 must be a number from 0 to 255"))
+        number.ok_or_else(|| self.error(value.span(), "c256 must be a number from 0 to 255"))
     }
 
     fn slot(&self, value: &Value<'_>) -> Result<SlotStyle, ThemeFileError> {
@@ -212,7 +212,7 @@ impl Reader<'_> {
             return Ok(SlotStyle { fg: Some(paint), ..SlotStyle::default() });
         }
         let mut style = SlotStyle::default();
-        let mut is_renewed = false;
+        let mut is_overridden = false;
         let (mut fg, mut bg) = (None, None);
         let mut ansi = None;
         let mut ansi_bg = None;
@@ -222,7 +222,7 @@ impl Reader<'_> {
             match key.get_ref().as_ref() {
                 "fg" => {
                     fg = Some(self.color(value)?);
-                    is_renewed = value.get_ref().as_str().is_some_and(|name| self.renewed.contains_key(name));
+                    is_overridden = value.get_ref().as_str().is_some_and(|name| self.overrides.contains_key(name));
                 }
                 "bg" => bg = Some(self.color(value)?),
                 "mod" => style.modifiers = self.modifiers(value)?,
@@ -233,14 +233,14 @@ impl Reader<'_> {
                 other => {
                     let keys = ["fg", "bg", "mod", "mono", "ansi", "ansi_bg", "c256"];
                     let hint = did_you_mean(other, keys.into_iter());
-                    return Err(self.wrong(span, format!("unknown key \"{other}\"{hint}")));
+                    return Err(self.error(span, format!("unknown key \"{other}\"{hint}")));
                 }
             }
         }
         style.has_ansi = ansi.is_some();
         // Drop the 256-color fallback of an overridden color, because it was chosen for the old
         // value.
-        c256.take_if(|_| is_renewed);
+        c256.take_if(|_| is_overridden);
         style.fg = fg.or(ansi).map(|color| Paint { color, c256, ansi });
         style.bg = bg.or(ansi_bg).map(|color| Paint { color, c256: None, ansi: ansi_bg });
         Ok(style)
@@ -264,14 +264,18 @@ fn parse_hex(hex: &str) -> Option<Color> {
 
 impl ThemeFile {
     pub fn parse(source: &str, text: &str) -> Result<Self, ThemeFileError> {
-        Self::parse_under(source, text, &BTreeMap::new())
+        Self::parse_with_overrides(source, text, &BTreeMap::new())
     }
 
-    /// Parses a parent theme, replacing its palette colors with those in `renewed`.
-    pub fn parse_under(source: &str, text: &str, renewed: &BTreeMap<String, Color>) -> Result<Self, ThemeFileError> {
-        let mut reader = Reader { file: source, text, palette: BTreeMap::new(), renewed };
+    /// Parses a parent theme, replacing its palette colors with those in `overrides`.
+    pub fn parse_with_overrides(
+        source: &str,
+        text: &str,
+        overrides: &BTreeMap<String, Color>,
+    ) -> Result<Self, ThemeFileError> {
+        let mut reader = Reader { file: source, text, palette: BTreeMap::new(), overrides };
         let table = DeTable::parse(text)
-            .map_err(|error| reader.wrong(error.span().unwrap_or(0..0), error.message().to_owned()))?;
+            .map_err(|error| reader.error(error.span().unwrap_or(0..0), error.message().to_owned()))?;
         let table = table.get_ref();
         let mut theme = Self { source: source.to_owned(), name: source.to_owned(), ..Self::default() };
         if let Some(palette) = table.get("palette") {
@@ -284,7 +288,7 @@ impl ThemeFile {
         let is_unreferenced =
             |name: &&String| !['"', '\''].iter().any(|quote| text.contains(&format!("{quote}{name}{quote}")));
         theme.unreferenced = theme.declared.iter().filter(is_unreferenced).cloned().collect();
-        reader.palette.extend(renewed.iter().map(|(name, color)| (name.clone(), *color)));
+        reader.palette.extend(overrides.iter().map(|(name, color)| (name.clone(), *color)));
         theme.palette.clone_from(&reader.palette);
         for (key, value) in table {
             match key.get_ref().as_ref() {
@@ -296,7 +300,7 @@ impl ThemeFile {
                         let known = known.as_str();
                         if !Slot::ALL.iter().any(|slot| is_prefix(known, slot.name())) {
                             let hint = did_you_mean(known, Slot::ALL.iter().map(|slot| slot.name()));
-                            let warning = reader.wrong(name.span(), format!("unknown slot \"{known}\"{hint}"));
+                            let warning = reader.error(name.span(), format!("unknown slot \"{known}\"{hint}"));
                             theme.warnings.push(warning.to_string());
                         }
                         theme.slots.insert(known.to_owned(), reader.slot(value)?);
@@ -305,7 +309,7 @@ impl ThemeFile {
                 "term_cycle" => {
                     let colors = reader.table(value)?.get("colors");
                     let Some(colors) = colors.and_then(|colors| colors.get_ref().as_array()) else {
-                        return Err(reader.wrong(value.span(), "term_cycle needs colors = [ … ]"));
+                        return Err(reader.error(value.span(), "term_cycle needs colors = [ … ]"));
                     };
                     for color in colors {
                         let style = reader.slot(color)?;
@@ -320,7 +324,7 @@ impl ThemeFile {
                             "ascii" => Some(true),
                             other => {
                                 let hint = did_you_mean(other, ["auto", "unicode", "ascii"].into_iter());
-                                return Err(reader.wrong(set.span(), format!("unknown glyph set \"{other}\"{hint}")));
+                                return Err(reader.error(set.span(), format!("unknown glyph set \"{other}\"{hint}")));
                             }
                         };
                     }
@@ -328,7 +332,7 @@ impl ThemeFile {
                 other => {
                     let known = ["meta", "palette", "slots", "term_cycle", "glyphs"];
                     let hint = did_you_mean(other, known.into_iter());
-                    return Err(reader.wrong(key.span(), format!("unknown table [{other}]{hint}")));
+                    return Err(reader.error(key.span(), format!("unknown table [{other}]{hint}")));
                 }
             }
         }
@@ -342,7 +346,7 @@ impl ThemeFile {
                 "inherits" => self.inherits = Some(reader.string(value)?.to_owned()),
                 "variant" => self.variant = Some(reader.string(value)?.to_owned()),
                 "version" if value.get_ref().as_integer().is_some_and(|number| number.as_str() == "1") => {}
-                "version" => return Err(reader.wrong(value.span(), "only theme version 1 is supported")),
+                "version" => return Err(reader.error(value.span(), "only theme version 1 is supported")),
                 _ => {}
             }
         }

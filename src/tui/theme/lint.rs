@@ -20,14 +20,14 @@ pub const STATUS_SLOTS: [Slot; 5] = [Slot::Leader, Slot::Candidate, Slot::Down, 
 #[must_use]
 pub fn lint(theme: &Theme) -> Vec<String> {
     let ground = |slot: Slot| Some((slot.name(), theme.style(slot).bg.and_then(rgb)?));
-    let grounds: Vec<_> =
+    let backgrounds: Vec<_> =
         [Slot::Background, Slot::Selection, Slot::Overlay, Slot::Bar].into_iter().filter_map(ground).collect();
     let mut found = Vec::new();
-    let mut judge = |what: &str, fg, least: f64, grounds: &[(&str, (u8, u8, u8))]| {
-        for (ground, bg) in grounds {
+    let mut check_contrast = |what: &str, fg, min: f64, backgrounds: &[(&str, (u8, u8, u8))]| {
+        for (ground, bg) in backgrounds {
             let reached = contrast(fg, *bg);
-            if reached < least {
-                found.push(format!("{what} on {ground} has a contrast of {reached:.1}, and needs {least}"));
+            if reached < min {
+                found.push(format!("{what} on {ground} has a contrast of {reached:.1}, and needs {min}"));
             }
         }
     };
@@ -35,17 +35,17 @@ pub fn lint(theme: &Theme) -> Vec<String> {
         let style = theme.style(slot);
         let Some(fg) = style.fg.and_then(rgb) else { continue };
         match style.bg.and_then(rgb) {
-            Some(bg) => judge(slot.name(), fg, MIN_CONTRAST.0, &[("its own background", bg)]),
+            Some(bg) => check_contrast(slot.name(), fg, MIN_CONTRAST.0, &[("its own background", bg)]),
             // Lines and symbols never appear on the header bar, so skip that background.
             None if GRAPHIC_SLOTS.contains(&slot) => {
-                judge(slot.name(), fg, MIN_CONTRAST.1, &grounds[..grounds.len().min(3)])
+                check_contrast(slot.name(), fg, MIN_CONTRAST.1, &backgrounds[..backgrounds.len().min(3)])
             }
-            None => judge(slot.name(), fg, MIN_CONTRAST.0, &grounds),
+            None => check_contrast(slot.name(), fg, MIN_CONTRAST.0, &backgrounds),
         }
     }
     for (term, fg) in theme.terms().iter().enumerate().filter_map(|(at, style)| Some((at + 1, style.fg.and_then(rgb)?)))
     {
-        judge(&format!("color {term} of term_cycle"), fg, MIN_CONTRAST.0, &grounds);
+        check_contrast(&format!("color {term} of term_cycle"), fg, MIN_CONTRAST.0, &backgrounds);
     }
     let slots = STATUS_SLOTS.into_iter().chain([Slot::Info]).map(|slot| (slot.name(), theme.style(slot)));
     let terms = theme.terms().iter().map(|style| ("a color of term_cycle", *style));

@@ -32,15 +32,15 @@ pub enum Depth {
 }
 
 impl Depth {
-    /// Detects the color depth from the environment. `look` reads a variable.
+    /// Detects the color depth from the environment. `env_var` reads a variable.
     #[must_use]
-    pub fn detect(look: impl Fn(&str) -> Option<String>) -> Self {
-        let is_set = |name: &str| look(name).is_some_and(|value| !value.is_empty());
+    pub fn detect(env_var: impl Fn(&str) -> Option<String>) -> Self {
+        let is_set = |name: &str| env_var(name).is_some_and(|value| !value.is_empty());
         if is_set("NO_COLOR") {
             return Self::Mono;
         }
-        let term = look("TERM").unwrap_or_default();
-        let color = look("COLORTERM").unwrap_or_default();
+        let term = env_var("TERM").unwrap_or_default();
+        let color = env_var("COLORTERM").unwrap_or_default();
         // Use truecolor only if advertised, because Apple's Terminal before macOS Tahoe garbles it.
         if color == "truecolor" || color == "24bit" || term.ends_with("-direct") {
             Self::True
@@ -222,14 +222,14 @@ pub enum ThemeError {
     ThemeFileError(#[from] ThemeFileError),
     /// The inheritance chain is cyclic or too deep.
     #[error("theme `{0}` has an inheritance cycle, or inherits through more than 8 themes")]
-    Circle(String),
+    Cycle(String),
 }
 
 /// Returns the default theme directories: `themes` in the config directory, then in the working
-/// directory. `look` reads an environment variable.
+/// directory. `env_var` reads an environment variable.
 #[must_use]
-pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
-    settings::config_dir(look)
+pub fn usual_folders(env_var: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
+    settings::config_dir(env_var)
         .map(|config| config.join("themes"))
         .into_iter()
         .chain([PathBuf::from("themes")])
@@ -239,21 +239,21 @@ pub fn usual_folders(look: impl Fn(&str) -> Option<String>) -> Vec<PathBuf> {
 const MAX_INHERITANCE_DEPTH: usize = 8;
 
 impl Theme {
-    /// Loads a theme by path, by the name of a `NAME.toml` file in `folders`, or by built-in name.
-    pub fn load(name: &str, folders: &[&Path], depth: Depth) -> Result<Self, ThemeError> {
+    /// Loads a theme by path, by the name of a `NAME.toml` file in `dirs`, or by built-in name.
+    pub fn load(name: &str, dirs: &[&Path], depth: Depth) -> Result<Self, ThemeError> {
         let mut chain: Vec<ThemeFile> = Vec::new();
         let mut next = Some(name.to_owned());
         while let Some(name) = next.take() {
-            let renewed = chain.last().map(|file| file.palette.clone()).unwrap_or_default();
-            let mut file = read(&name, folders, &renewed)?;
+            let overrides = chain.last().map(|file| file.palette.clone()).unwrap_or_default();
+            let mut file = read(&name, dirs, &overrides)?;
             // A user's theme may extend the built-in theme whose name it takes.
             if chain.iter().any(|earlier| earlier.source == file.source)
-                && let Ok(built_in) = read(&name, &[], &renewed)
+                && let Ok(built_in) = read(&name, &[], &overrides)
             {
                 file = built_in;
             }
             if chain.len() >= MAX_INHERITANCE_DEPTH || chain.iter().any(|earlier| earlier.source == file.source) {
-                return Err(ThemeError::Circle(name));
+                return Err(ThemeError::Cycle(name));
             }
             next = file.inherits.as_ref().map(|parent| named_in(Path::new(&file.source), parent).0);
             chain.push(file);
@@ -365,9 +365,9 @@ impl Paint {
     }
 }
 
-fn read(name: &str, folders: &[&Path], renewed: &BTreeMap<String, Color>) -> Result<ThemeFile, ThemeError> {
-    let (source, text) = find(name, folders)?;
-    Ok(ThemeFile::parse_under(&source, &text, renewed)?)
+fn read(name: &str, dirs: &[&Path], overrides: &BTreeMap<String, Color>) -> Result<ThemeFile, ThemeError> {
+    let (source, text) = find(name, dirs)?;
+    Ok(ThemeFile::parse_with_overrides(&source, &text, overrides)?)
 }
 
 /// Returns whether a theme is named by its path.
@@ -387,11 +387,11 @@ pub fn named_in(file: &Path, name: &str) -> (String, Option<String>) {
 }
 
 /// Returns the path and the contents of a theme.
-pub fn find(name: &str, folders: &[&Path]) -> Result<(String, String), ThemeError> {
+pub fn find(name: &str, dirs: &[&Path]) -> Result<(String, String), ThemeError> {
     let candidates: Vec<PathBuf> = if is_path(name) {
         vec![name.into()]
     } else {
-        folders.iter().map(|folder| folder.join(format!("{name}.toml"))).filter(|path| path.exists()).collect()
+        dirs.iter().map(|dir| dir.join(format!("{name}.toml"))).filter(|path| path.exists()).collect()
     };
     if let Some(path) = candidates.first() {
         let shown = path.display().to_string();
@@ -408,8 +408,8 @@ pub fn find(name: &str, folders: &[&Path]) -> Result<(String, String), ThemeErro
 
 /// Returns the sorted theme names in a directory, or an empty list if the directory is unreadable.
 #[must_use]
-pub fn names_in(folder: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+pub fn names_in(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let name = |path: PathBuf| {
         let is_theme = path.extension().is_some_and(|end| end == "toml");
         path.file_stem().filter(|_| is_theme)?.to_str().map(ToOwned::to_owned)

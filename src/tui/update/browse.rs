@@ -45,7 +45,7 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Forecasts => open_page(state, Detail::Forecasts(None)),
         BrowseAction::Safety => open_page(state, Detail::Safety),
         BrowseAction::Timeline => timeline::open(state),
-        BrowseAction::Picture => diagram::toggle(state),
+        BrowseAction::Diagram => diagram::toggle(state),
         BrowseAction::Drills | BrowseAction::Present if state.replay.is_some() => return replay::refuse(state),
         BrowseAction::Drills => drills::open(state),
         BrowseAction::Present => return presentation::open(state),
@@ -55,7 +55,7 @@ pub(crate) fn handle_action(state: &mut State, action: BrowseAction, key: Key) -
         BrowseAction::Messages => open_page(state, Detail::Messages),
         BrowseAction::Command => prompt::open(state, PromptKind::Command),
         BrowseAction::Menu => {
-            state.menu = Some(Menu::of_node(state, None));
+            state.menu = Some(Menu::for_node(state, None));
             state.toast = None;
         }
         BrowseAction::Crash => return request(state, Operation::Crash(Target::Node(state.panels.nodes.selected()))),
@@ -223,8 +223,8 @@ fn isolate(state: &mut State) -> Vec<Effect> {
 /// Changes the pace by one step from the last requested pace, so that two quick presses make two
 /// steps.
 fn change_pace(state: &mut State, faster: bool) -> Vec<Effect> {
-    let asked = state.requests.pending().iter().rev().find_map(|asked| pace_of(&asked.operation));
-    if let Some(pace) = command::next_pace(asked.unwrap_or(state.view.pace), faster) {
+    let pending = state.requests.pending().iter().rev().find_map(|pending| pace_of(&pending.operation));
+    if let Some(pace) = command::next_pace(pending.unwrap_or(state.view.pace), faster) {
         return request(state, Operation::Pace(pace));
     }
     let end = if faster { "the cluster runs in real time: it cannot go faster" } else { "1/100 is the slowest pace" };

@@ -54,8 +54,8 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     state.view = view;
     dialog::refresh_forecast(state);
     let known = &state.events.before;
-    let told = &state.view.past.before;
-    if !Arc::ptr_eq(known, told) && known != told {
+    let reported = &state.view.past.before;
+    if !Arc::ptr_eq(known, reported) && known != reported {
         load_journal_events(state);
     }
 }
@@ -79,7 +79,7 @@ fn load_journal_events(state: &mut State) {
 /// Applies a cluster event or the answer to an operation.
 pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec<Effect> {
     match observation {
-        Observation::Event(happened) => on_event(state, &happened),
+        Observation::Event(cluster_event) => on_event(state, &cluster_event),
         // The event loop has already switched to the new branch's history.
         Observation::Branch { .. } => state.display.invalidate(),
         Observation::Answered { id, answer } => return on_answer(state, id, &answer),
@@ -88,58 +88,58 @@ pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec
 }
 
 fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect> {
-    let Some(asked) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
+    let Some(pending) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
     state.display.invalidate();
-    let is_of_scene = presentation::on_answer(state, id, answer);
+    let is_from_scene = presentation::on_answer(state, id, answer);
     if state.requests.quits_after(id) && answer.is_good() {
         return vec![Effect::Quit];
     }
-    let (mut sentence, tone) = command::answer(state.connection.grammar(), answer);
-    if matches!(asked.operation, Operation::Heal) && answer.is_good() {
-        sentence += &command::stopped_nodes_suffix(&state.view);
+    let (mut message, tone) = command::answer(state.connection.grammar(), answer);
+    if matches!(pending.operation, Operation::Heal) && answer.is_good() {
+        message += &command::stopped_nodes_suffix(&state.view);
     }
     // The view's clock can lag behind events, so date the answer no earlier than the last event.
     let latest = state.events.lines.back().filter(|line| !line.earlier).map_or(0, |line| line.at_us);
     let at_us = state.view.now_us.max(latest);
-    let text = format!("$ {}: {sentence}", asked.line);
-    let is_milestone = !milestones::is_echo(&asked.operation, answer);
-    let line = masked(state, &asked, &text);
+    let text = format!("$ {}: {message}", pending.line);
+    let is_milestone = !milestones::is_echo(&pending.operation, answer);
+    let line = masked(state, &pending, &text);
     let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_good: answer.is_good(), is_milestone })];
     state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
-    if is_of_scene || (milestones::changes_clock(&asked.operation) && answer.is_good()) {
+    if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_good()) {
         // Keep a warning, because it may concern a key pressed after this operation.
-        state.toast.take_if(|toast| is_of_scene || toast.tone != Tone::Warn);
+        state.toast.take_if(|toast| is_from_scene || toast.tone != Tone::Warn);
     } else if !answer.is_good() {
-        toast(state, tone, format!("{}: {sentence}", asked.line));
-    } else if let Operation::Simulation(SimulationOperation::Compare(branch)) = asked.operation {
+        toast(state, tone, format!("{}: {message}", pending.line));
+    } else if let Operation::Simulation(SimulationOperation::Compare(branch)) = pending.operation {
         effects.push(Effect::Compare(branch));
     } else {
-        toast(state, tone, sentence);
+        toast(state, tone, message);
     }
     effects
 }
 
 /// Returns an answer's text for the recording, with values masked if the session masks them.
-fn masked(state: &State, asked: &PendingOperation, text: &str) -> String {
-    let has_values = matches!(asked.operation, Operation::Submit { .. } | Operation::Read { .. });
+fn masked(state: &State, pending: &PendingOperation, text: &str) -> String {
+    let has_values = matches!(pending.operation, Operation::Submit { .. } | Operation::Read { .. });
     if has_values && state.view.session.values_masked {
-        return format!("$ {}", state.connection.grammar().commands().mask_values(&asked.line));
+        return format!("$ {}", state.connection.grammar().commands().mask_values(&pending.line));
     }
     text.to_owned()
 }
 
-fn on_event(state: &mut State, happened: &ClusterEvent) {
+fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
     let mut dropped = None;
-    match &happened.what {
+    match &cluster_event.what {
         ClusterEventKind::Node { node, event } => {
             if let EventKind::Committed { index } = event.kind {
-                state.entry_history.committed(index, happened.at_us);
+                state.entry_history.committed(index, cluster_event.at_us);
             } else if let EventKind::Truncated { from, to } = event.kind {
                 dropped = state.entry_history.discarded(*node, &(from..=to), event.term);
             }
         }
         ClusterEventKind::Applied { index, command, .. } => {
-            state.entry_history.applied(*index, happened.at_us, sanitize(command));
+            state.entry_history.applied(*index, cluster_event.at_us, sanitize(command));
         }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -150,7 +150,7 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. } => {}
     }
-    let returned = match &happened.what {
+    let returned = match &cluster_event.what {
         ClusterEventKind::RunState { node, run_state } => {
             let before = state.connection.replace_run_state(*node, run_state.clone());
             before.and_then(|before| narrate::returned(*node, &before, run_state))
@@ -165,12 +165,12 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
         | ClusterEventKind::Clock { .. }
         | ClusterEventKind::Outage(_) => None,
     };
-    let Some(sentence) = narrate::sentence(happened).or(returned) else { return };
+    let Some(message) = narrate::sentence(cluster_event).or(returned) else { return };
     state.events.push(event_line(
         &state.view,
-        happened,
-        &sentence,
-        state.view.unix_us_at(happened.at_us),
+        cluster_event,
+        &message,
+        state.view.unix_us_at(cluster_event.at_us),
         dropped.as_deref(),
     ));
     state.display.invalidate();
@@ -178,12 +178,12 @@ fn on_event(state: &mut State, happened: &ClusterEvent) {
 
 fn event_line(
     view: &ClusterView,
-    happened: &ClusterEvent,
-    sentence: &str,
+    cluster_event: &ClusterEvent,
+    message: &str,
     unix_us: Option<u64>,
     dropped: Option<&str>,
 ) -> EventLine {
-    let cause = match &happened.what {
+    let cause = match &cluster_event.what {
         ClusterEventKind::Node { event, .. } => Some(event.cause.to_string()),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -197,16 +197,16 @@ fn event_line(
     };
     EventLine {
         serial: 0,
-        at_us: happened.at_us,
+        at_us: cluster_event.at_us,
         unix_us,
         earlier: false,
-        last_us: happened.at_us,
-        node: node(&happened.what),
-        text: sanitize(sentence),
-        milestone: milestones::describe(view, happened, sentence, dropped).map(|text| sanitize(&text)),
+        last_us: cluster_event.at_us,
+        node: node(&cluster_event.what),
+        text: sanitize(message),
+        milestone: milestones::describe(view, cluster_event, message, dropped).map(|text| sanitize(&text)),
         cause,
-        tone: tone(happened),
-        routine: routine(happened),
+        tone: tone(cluster_event),
+        routine: routine(cluster_event),
         times: 1,
     }
 }
@@ -227,11 +227,11 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
 }
 
 /// Classifies recurring events, so that repetitions can be merged into one line.
-fn routine(happened: &ClusterEvent) -> Option<Routine> {
-    if let Some((_, term, vain)) = narrate::in_vain(happened) {
-        return Some(Routine::Vain(vain, term));
+fn routine(cluster_event: &ClusterEvent) -> Option<Routine> {
+    if let Some((_, term, attempts)) = narrate::in_vain(cluster_event) {
+        return Some(Routine::Vain(attempts, term));
     }
-    match &happened.what {
+    match &cluster_event.what {
         ClusterEventKind::Applied { .. } => Some(Routine::Applied),
         ClusterEventKind::Node { event, .. } if matches!(event.kind, EventKind::Committed { .. }) => {
             Some(Routine::Committed)
@@ -248,11 +248,11 @@ fn routine(happened: &ClusterEvent) -> Option<Routine> {
     }
 }
 
-fn tone(happened: &ClusterEvent) -> Tone {
-    if routine(happened) == Some(Routine::Committed) {
+fn tone(cluster_event: &ClusterEvent) -> Tone {
+    if routine(cluster_event) == Some(Routine::Committed) {
         return Tone::Quiet;
     }
-    let good = match &happened.what {
+    let good = match &cluster_event.what {
         ClusterEventKind::Node { event, .. } => {
             matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
         }
@@ -266,7 +266,7 @@ fn tone(happened: &ClusterEvent) -> Tone {
         | ClusterEventKind::Clock { .. }
         | ClusterEventKind::Outage(_) => false,
     };
-    match narrate::severity(happened) {
+    match narrate::severity(cluster_event) {
         _ if good => Tone::Good,
         Severity::Error => Tone::Bad,
         Severity::Warn => Tone::Warn,

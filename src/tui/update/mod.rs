@@ -71,8 +71,8 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             effects.extend(presentation::step(state));
             effects
         }
-        UiEvent::Drill(news) => {
-            drills::on_update(state, news);
+        UiEvent::Drill(update) => {
+            drills::on_update(state, update);
             Vec::new()
         }
         UiEvent::ThemeChanged { name } => {
@@ -131,18 +131,18 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     if search::handle_key(state, key) {
         return Vec::new();
     }
-    let on_stage = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
-    if on_stage && let KeyMatch::Action(action) = state.keymap.look_up(Context::Stage, key) {
+    let is_presenting = matches!(state.mode, InputMode::Browse) && active_show(state).is_some();
+    if is_presenting && let KeyMatch::Action(action) = state.keymap.look_up(Context::Presentation, key) {
         return perform(state, action, key);
     }
-    let in_past = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
-    if in_past && let KeyMatch::Action(action) = state.keymap.look_up(Context::Replay, key) {
+    let is_replaying = matches!(state.mode, InputMode::Browse) && state.replay.is_some();
+    if is_replaying && let KeyMatch::Action(action) = state.keymap.look_up(Context::Replay, key) {
         return perform(state, action, key);
     }
     match found {
         KeyMatch::Action(action) => perform(state, action, key),
         KeyMatch::Prefix => {
-            state.menu = Some(Menu::of_prefix(state, context, key));
+            state.menu = Some(Menu::for_prefix(state, context, key));
             state.toast = None;
             Vec::new()
         }
@@ -176,8 +176,8 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
-    if let Can::No(why) = need.met(state.connection.capabilities(), &state.view.session.mode) {
-        toast(state, Tone::Warn, format!("{key}: {why}"));
+    if let Can::No(reason) = need.met(state.connection.capabilities(), &state.view.session.mode) {
+        toast(state, Tone::Warn, format!("{key}: {reason}"));
         return Vec::new();
     }
     match action {
@@ -211,7 +211,7 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         Action::Timeline(action) => timeline::handle_action(state, action),
         Action::Replay(action) => replay::handle_action(action),
         Action::Drills(action) => drills::handle_action(state, action),
-        Action::Stage(action) => presentation::handle_action(state, action, key),
+        Action::Presentation(action) => presentation::handle_action(state, action, key),
         Action::Overlay(action) => handle_overlay_action(state, action),
         Action::Dialog(action) => dialog::handle_action(state, action, key),
     }
@@ -267,7 +267,7 @@ pub fn toast(state: &mut State, tone: Tone, text: String) {
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
     match state.connection.capabilities().simulation {
         Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
-        Can::No(why) => warn(state, why),
+        Can::No(reason) => warn(state, reason),
     }
 }
 

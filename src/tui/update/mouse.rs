@@ -61,7 +61,7 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
                 None if mouse.action == MouseAction::RightClick => {
                     if let Some(node) = node_at(state, &areas, at) {
                         state.panels.nodes.select(node);
-                        state.menu = Some(Menu::of_node(state, Some(at)));
+                        state.menu = Some(Menu::for_node(state, Some(at)));
                     }
                     Vec::new()
                 }
@@ -74,7 +74,7 @@ pub(super) fn handle_mouse(state: &mut State, mouse: Mouse) -> Vec<Effect> {
 
 fn pane_at(areas: &Areas, at: Position) -> Option<Pane> {
     let panes = [
-        (areas.picture, Pane::Nodes),
+        (areas.diagram, Pane::Nodes),
         (areas.nodes, Pane::Nodes),
         (areas.log, Pane::Log),
         (areas.events, Pane::Events),
@@ -84,8 +84,8 @@ fn pane_at(areas: &Areas, at: Position) -> Option<Pane> {
 
 /// Returns the node whose card or row is under the pointer.
 fn node_at(state: &State, areas: &Areas, at: Position) -> Option<NodeId> {
-    if areas.picture.contains(at) {
-        return card_at(state, areas.inner(areas.picture), at);
+    if areas.diagram.contains(at) {
+        return card_at(state, areas.inner(areas.diagram), at);
     }
     let row = row_at(areas.inner(areas.nodes), at).filter(|_| areas.nodes.contains(at))?;
     nodes::visible_nodes(state, usize::from(areas.node_rows())).get(row).map(|node| node.id)
@@ -109,7 +109,7 @@ fn row_at(inner: Rect, at: Position) -> Option<usize> {
 }
 
 fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
-    let nodes = state.panels.diagram.seats().order(&state.view);
+    let nodes = state.panels.diagram.ring_order().order(&state.view);
     placement::place_nodes(placement::node_area(inner), nodes.len())
         .all()
         .iter()
@@ -121,12 +121,12 @@ fn card_at(state: &State, inner: Rect, at: Position) -> Option<NodeId> {
 /// Selects the entry under the pointer, or opens it if it is already selected.
 fn click_entry(state: &mut State, areas: &Areas, at: Position) -> Vec<Effect> {
     let inner = areas.inner(areas.log);
-    let mut left = inner.x + areas.log_label(state);
+    let mut left = inner.x + areas.log_label_width(state);
     let is_below = |column: &LogColumn| {
         left += column.width;
         (left - column.width..left).contains(&at.x)
     };
-    let column = log::visible_columns(state, areas.log_room(state)).into_iter().find(is_below);
+    let column = log::visible_columns(state, areas.log_cells_width(state)).into_iter().find(is_below);
     let Some(index) = column.and_then(|column| column.index) else { return Vec::new() };
     if state.panels.log.cursor().is_some_and(|entry| entry.0 == index) {
         return browse::handle_action(state, BrowseAction::Open, Key::plain(KeyCode::Other));

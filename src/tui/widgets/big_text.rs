@@ -58,7 +58,7 @@ impl PixelSize {
 /// Renders `text` as rows, from top to bottom. Letters are capitalized, except the `n` of node
 /// names.
 #[must_use]
-pub fn rows(text: &str, dots: PixelSize) -> Vec<String> {
+pub fn rows(text: &str, pixel_size: PixelSize) -> Vec<String> {
     let letters = text
         .chars()
         .filter_map(|c| FONT.iter().find(|(known, _)| *known == if c == 'n' { c } else { c.to_ascii_uppercase() }));
@@ -70,7 +70,7 @@ pub fn rows(text: &str, dots: PixelSize) -> Vec<String> {
         };
         letters.iter().map(of).collect()
     };
-    match dots {
+    match pixel_size {
         PixelSize::Ascii => (0..5).map(row).collect(),
         PixelSize::Double => {
             let wide = |c: char| if c == '#' { "██" } else { "  " };

@@ -49,7 +49,11 @@ impl<'a> DrawContext<'a> {
     /// selects a node.
     pub(crate) fn is_selected(&self, node: &NodeView) -> bool {
         self.state.panels.nodes.selected == node.id
-            && self.state.presentation.as_ref().is_none_or(|stage| !stage.is_active || stage.shows_selection)
+            && self
+                .state
+                .presentation
+                .as_ref()
+                .is_none_or(|presentation| !presentation.is_active || presentation.shows_selection)
     }
 
     /// Returns which voter sets of a joint configuration contain `node`.
@@ -129,15 +133,15 @@ impl<'a> DrawContext<'a> {
 
     /// Caps a follower's index at its leader's, so that reports from different times look
     /// consistent.
-    pub(crate) fn by_now(
+    pub(crate) fn capped_at_leader(
         &self,
         node: &NodeView,
         own: Option<Index>,
         of: fn(&NodeView) -> Option<Index>,
     ) -> Option<Index> {
         let leader = self.view.leader().filter(|leader| node.leader == Some(leader.id) && node.term == leader.term);
-        let most = leader.filter(|leader| leader.id != node.id && self.is_fresh(leader)).and_then(of);
-        own.map(|own| most.map_or(own, |most| own.min(most)))
+        let max = leader.filter(|leader| leader.id != node.id && self.is_fresh(leader)).and_then(of);
+        own.map(|own| max.map_or(own, |max| own.min(max)))
     }
 
     /// Returns whether the node is running and its report is recent.

@@ -45,16 +45,16 @@ pub(crate) fn draw_frame(state: &State, theme: &Theme, area: Rect, buf: &mut Buf
     let start = area.x.saturating_add(2);
     plain(buf, start, width(&title));
     let wanted = spans_width(frame.note).saturating_add(2);
-    let room = area.width.saturating_sub(4 + width(&title));
-    let note_fits = !frame.note.is_empty() && wanted <= room;
+    let available = area.width.saturating_sub(4 + width(&title));
+    let note_fits = !frame.note.is_empty() && wanted <= available;
     if note_fits {
         plain(buf, area.right().saturating_sub(2 + wanted), wanted);
     }
-    let mut pen = LineWriter::new(buf, Rect { x: start, width: area.width.saturating_sub(4), ..area }, 0, state);
-    pen.put(&title, title_style);
-    if note_fits && wanted <= pen.left() {
-        let column = pen.column() + pen.left() - wanted;
-        pen.to(column).put(" ", style).spans(frame.note).put(" ", style);
+    let mut writer = LineWriter::new(buf, Rect { x: start, width: area.width.saturating_sub(4), ..area }, 0, state);
+    writer.put(&title, title_style);
+    if note_fits && wanted <= writer.remaining() {
+        let column = writer.column() + writer.remaining() - wanted;
+        writer.to(column).put(" ", style).spans(frame.note).put(" ", style);
     }
     layout::inner(area, frame.boxed)
 }

@@ -43,12 +43,12 @@ pub(crate) fn truncate<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<
     if width(text) <= columns {
         return Cow::Borrowed(text);
     }
-    let room = columns.saturating_sub(width(glyphs.ellipsis));
+    let available = columns.saturating_sub(width(glyphs.ellipsis));
     let mut kept = String::new();
     let mut used = 0;
     for cluster in text.graphemes(true) {
         let wide = width(cluster);
-        if used + wide > room {
+        if used + wide > available {
             break;
         }
         used += wide;
@@ -152,6 +152,6 @@ pub(crate) fn spacer(columns: u16) -> Span {
 /// Safe text is returned unchanged, because it may quote values that are already escaped, and
 /// escaping those again would double their backslashes.
 #[must_use]
-pub fn sanitize(sentence: &str) -> String {
-    if text::is_safe(sentence) { sentence.to_owned() } else { text::sanitize_str(sentence) }
+pub fn sanitize(message: &str) -> String {
+    if text::is_safe(message) { message.to_owned() } else { text::sanitize_str(message) }
 }

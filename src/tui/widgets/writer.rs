@@ -44,7 +44,7 @@ impl<'b> LineWriter<'b> {
     }
 
     /// Returns the remaining width.
-    pub(crate) fn left(&self) -> u16 {
+    pub(crate) fn remaining(&self) -> u16 {
         self.right.saturating_sub(self.x)
     }
 
@@ -55,9 +55,9 @@ impl<'b> LineWriter<'b> {
 
     /// Writes `text`, truncating it at the end of the line.
     pub(crate) fn put(&mut self, text: &str, style: Style) -> &mut Self {
-        let room = self.left();
+        let available = self.remaining();
         // Fast path: printable ASCII that fits needs no grapheme or width lookup.
-        if text.len() <= usize::from(room) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        if text.len() <= usize::from(available) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             let columns = text.len() as u16;
             for (cell, at) in cells(self.buf, self.x, self.y, columns).iter_mut().zip(0..) {
                 cell.set_symbol(text.get(at..=at).unwrap_or_default()).set_style(style);
@@ -65,9 +65,9 @@ impl<'b> LineWriter<'b> {
             self.x += columns;
             return self;
         }
-        if room > 0 {
-            let text = fit(text, room, self.glyphs);
-            (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(room), style);
+        if available > 0 {
+            let text = fit(text, available, self.glyphs);
+            (self.x, _) = self.buf.set_stringn(self.x, self.y, text, usize::from(available), style);
         }
         self
     }
@@ -102,17 +102,17 @@ impl<'b> LineWriter<'b> {
 }
 
 /// Draws a text field and its cursor.
-pub(crate) fn draw_input(pen: &mut LineWriter<'_>, input: &tui_input::Input, theme: &Theme) {
+pub(crate) fn draw_input(writer: &mut LineWriter<'_>, input: &tui_input::Input, theme: &Theme) {
     let style = theme.style(Slot::Input);
-    let room = usize::from(pen.left().saturating_sub(2)).max(1);
-    let scroll = input.visual_scroll(room);
+    let available = usize::from(writer.remaining().saturating_sub(2)).max(1);
+    let scroll = input.visual_scroll(available);
     let mut seen = 0;
     let mut before = String::new();
     let mut under = String::from(" ");
     let mut after = String::new();
     for (at, c) in input.value().chars().enumerate() {
         let wide = unicode_width::UnicodeWidthChar::width(c).unwrap_or(0);
-        if seen >= scroll && seen + wide <= scroll + room {
+        if seen >= scroll && seen + wide <= scroll + available {
             match at.cmp(&input.cursor()) {
                 std::cmp::Ordering::Less => before.push(c),
                 std::cmp::Ordering::Equal => under = c.to_string(),
@@ -121,5 +121,5 @@ pub(crate) fn draw_input(pen: &mut LineWriter<'_>, input: &tui_input::Input, the
         }
         seen += wide;
     }
-    pen.put(&before, style).put(&under, theme.style(Slot::Cursor)).put(&after, style);
+    writer.put(&before, style).put(&under, theme.style(Slot::Cursor)).put(&after, style);
 }

@@ -33,14 +33,14 @@ const ASCII_LINES: [char; 16] = [' ', '-', '-', '-', '|', '+', '+', '+', '|', '+
 struct Canvas<'a> {
     context: &'a DrawContext<'a>,
     cards: &'a [(&'a NodeView, Rect)],
-    room: Rect,
+    area: Rect,
     walls: BTreeSet<Position>,
     /// The areas of the labels drawn so far, including one cell of margin on each side.
     labels: Vec<Rect>,
 }
 
-pub(crate) fn draw(context: &DrawContext<'_>, cards: &[(&NodeView, Rect)], room: Rect, buf: &mut Buffer) {
-    let mut canvas = Canvas { context, cards, room, walls: BTreeSet::new(), labels: Vec::new() };
+pub(crate) fn draw(context: &DrawContext<'_>, cards: &[(&NodeView, Rect)], area: Rect, buf: &mut Buffer) {
+    let mut canvas = Canvas { context, cards, area, walls: BTreeSet::new(), labels: Vec::new() };
     canvas.walls = canvas.find_walls();
     for cell in &canvas.walls {
         buf[*cell]
@@ -71,7 +71,7 @@ impl Canvas<'_> {
     }
 
     fn is_free(&self, place: Rect) -> bool {
-        self.room.intersection(place) == place
+        self.area.intersection(place) == place
             && !self.labels.iter().any(|label| label.intersects(place))
             && !place.positions().any(|cell| self.is_on_card(cell) || self.walls.contains(&cell))
     }
@@ -99,26 +99,26 @@ impl Canvas<'_> {
         }
         // Count the cells between a group's cards as part of the group, so that no wall crosses a
         // working link.
-        let mut ground: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
+        let mut territory: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
         for (at, (card, group)) in cards.iter().enumerate() {
             let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
             let path = next.map(|(next, _)| placement::path(*card, *next)).unwrap_or_default();
             for row in path.chunk_by(|one, other| one.y == other.y) {
                 let cells = row.iter().map(|cell| Rect::new(cell.x, cell.y, 1, 1));
-                ground.extend(cells.reduce(Rect::union).map(|part| (part, group)));
+                territory.extend(cells.reduce(Rect::union).map(|part| (part, group)));
             }
         }
         let nearest = |Position { x, y }| {
             let gap = |at: u16, from: u16, end: u16| u64::from(at.abs_diff(at.clamp(from, end - 1)));
             // A cell is twice as high as it is wide.
             let distance = |part: &Rect| gap(x, part.x, part.right()).pow(2) + 4 * gap(y, part.y, part.bottom()).pow(2);
-            ground.iter().min_by_key(|(part, _)| distance(part)).map(|(_, group)| *group)
+            territory.iter().min_by_key(|(part, _)| distance(part)).map(|(_, group)| *group)
         };
-        let room = self.room;
-        let groups = self.room.positions().map(nearest).collect::<Vec<_>>();
+        let area = self.area;
+        let groups = self.area.positions().map(nearest).collect::<Vec<_>>();
         let group_at = |x: u16, y: u16| {
             let within = |at: u16, from: u16, size: u16| usize::from(at.saturating_sub(from).min(size - 1));
-            groups[within(y, room.y, room.height) * usize::from(room.width) + within(x, room.x, room.width)]
+            groups[within(y, area.y, area.height) * usize::from(area.width) + within(x, area.x, area.width)]
         };
         let is_wall = |cell: &Position| {
             // Also compare with a card directly above, because there may be only one free row below
@@ -127,7 +127,7 @@ impl Canvas<'_> {
             let mut around = [(cell.x + 1, cell.y), (cell.x, cell.y + 1)].into_iter().chain(above.map(Into::into));
             !self.is_on_card(*cell) && around.any(|(x, y)| group_at(x, y) != group_at(cell.x, cell.y))
         };
-        room.positions().filter(is_wall).collect()
+        area.positions().filter(is_wall).collect()
     }
 
     /// Draws the links of leaders and candidates, and those that have a fault.

@@ -41,22 +41,22 @@ pub(crate) fn draw_card(context: &DrawContext<'_>, node: &NodeView, card: Rect, 
     }
 
     let inner = Rect { x: card.x + 2, y: card.y + 1, width: card.width - 4, height: card.height - 2 };
-    let dots = PixelSize::of(state.display.is_ascii());
-    let has_large_name = inner.height >= dots.rows() + 2 && node.label.is_none();
-    for (row, line) in (0..).zip(big_text::rows(&node.id.to_string(), dots)).filter(|_| has_large_name) {
+    let pixel_size = PixelSize::of(state.display.is_ascii());
+    let has_large_name = inner.height >= pixel_size.rows() + 2 && node.label.is_none();
+    for (row, line) in (0..).zip(big_text::rows(&node.id.to_string(), pixel_size)).filter(|_| has_large_name) {
         LineWriter::new(buf, inner, row, state).put(&line, frame);
     }
     let plain = theme.style(if context.is_fresh(node) { Slot::Text } else { Slot::Muted });
     let term = term_line(node, inner.width, has_table).map(|text| vec![span(text, plain)]);
     let lines: Vec<_> = term.into_iter().chain(activity(context, node, inner.width)).collect();
-    let first = if has_large_name { dots.rows() } else { 0 };
+    let first = if has_large_name { pixel_size.rows() } else { 0 };
     for (row, line) in (first..).zip(&lines[lines.len().saturating_sub(usize::from(inner.height))..]) {
         LineWriter::new(buf, inner, row, state).spans(line);
     }
 }
 
 /// Returns the node's name and role, in the longest form that fits.
-fn title(context: &DrawContext<'_>, node: &NodeView, room: u16) -> String {
+fn title(context: &DrawContext<'_>, node: &NodeView, available: u16) -> String {
     let is_asking = node.is_running() && node.role == Some(Role::PreCandidate) && active_show(context.state).is_some();
     let roles = if is_asking {
         ["asks for votes", "asking"].map(|words| format!("{} {words}", context.glyphs.pre_candidate))
@@ -65,18 +65,20 @@ fn title(context: &DrawContext<'_>, node: &NodeView, room: u16) -> String {
     };
     let without_symbol = roles[1].split_once(' ').map(|(_, word)| word.to_owned());
     let mut titles = roles.into_iter().chain(without_symbol).map(|role| format!("{} {role}", node.id));
-    titles.find(|title| width(title) <= room).unwrap_or_else(|| format!("{} {}", node.id, context.glyphs.node(node)))
+    titles
+        .find(|title| width(title) <= available)
+        .unwrap_or_else(|| format!("{} {}", node.id, context.glyphs.node(node)))
 }
 
 /// Returns the term and commit index, omitting each one that does not fit whole with its label.
-fn term_line(node: &NodeView, room: u16, has_table: bool) -> Option<String> {
+fn term_line(node: &NodeView, available: u16, has_table: bool) -> Option<String> {
     let term = format!("term {}", node.term?);
     let with_commit = node.commit.filter(|_| !has_table).map(|commit| format!("{term}  commit {commit}"));
-    with_commit.into_iter().chain([term]).find(|text| width(text) <= room)
+    with_commit.into_iter().chain([term]).find(|text| width(text) <= available)
 }
 
 /// Returns a candidate's votes, a follower's vote during an election, or its election timeout.
-fn activity(context: &DrawContext<'_>, node: &NodeView, room: u16) -> Option<Vec<Span>> {
+fn activity(context: &DrawContext<'_>, node: &NodeView, available: u16) -> Option<Vec<Span>> {
     const TIMEOUT: &str = "timeout ";
     let status = node.status().filter(|_| context.is_fresh(node) && !node.is_leader())?;
     let is_running_for_leader = |id: &_| {
@@ -86,11 +88,11 @@ fn activity(context: &DrawContext<'_>, node: &NodeView, room: u16) -> Option<Vec
             .is_some_and(|it| it.is_running() && it.role == Some(Role::Candidate) && it.term == node.term)
     };
     Some(if status.role != Role::Follower || status.receiving.is_some() {
-        timer_spans(context, node, room)
+        timer_spans(context, node, available)
     } else if let Some(candidate) = node.voted_for.filter(is_running_for_leader) {
         vec![span(format!("voted for {candidate}"), context.theme.style(Slot::Candidate))]
     } else {
-        [vec![span(TIMEOUT, context.theme.style(Slot::Muted))], timer_spans(context, node, room - width(TIMEOUT))]
+        [vec![span(TIMEOUT, context.theme.style(Slot::Muted))], timer_spans(context, node, available - width(TIMEOUT))]
             .concat()
     })
 }
@@ -103,15 +105,15 @@ pub(crate) fn draw_tile(context: &DrawContext<'_>, node: &NodeView, tile: Rect, 
         buf.set_style(tile.intersection(buf.area), theme.style(Slot::Selection));
     }
     let (role, style) = context.role(node, true);
-    let mut pen = LineWriter::new(buf, Rect { width: tile.width.saturating_sub(1), ..tile }, 0, context.state);
+    let mut writer = LineWriter::new(buf, Rect { width: tile.width.saturating_sub(1), ..tile }, 0, context.state);
     if tile.width >= 9 {
-        pen.put(if is_selected { context.glyphs.mark } else { " " }, theme.style(Slot::Key));
+        writer.put(if is_selected { context.glyphs.mark } else { " " }, theme.style(Slot::Key));
     }
-    pen.field(&[span(node.id.to_string(), style)], layout::name_width(context.state));
-    let sign = Glyphs::node(context.glyphs, node);
-    pen.skip(u16::from(tile.width >= 9)).put(if tile.width >= 17 { &role } else { sign }, style);
+    writer.field(&[span(node.id.to_string(), style)], layout::name_width(context.state));
+    let symbol = Glyphs::node(context.glyphs, node);
+    writer.skip(u16::from(tile.width >= 9)).put(if tile.width >= 17 { &role } else { symbol }, style);
     let lag = context.view.lag(node).filter(|lag| *lag > 0).map(|lag| format!(" lag {lag}"));
-    if let Some(lag) = lag.filter(|lag| width(lag) <= pen.left()) {
-        pen.put(&lag, theme.style(Slot::Muted));
+    if let Some(lag) = lag.filter(|lag| width(lag) <= writer.remaining()) {
+        writer.put(&lag, theme.style(Slot::Muted));
     }
 }

@@ -29,27 +29,27 @@ fn lag(context: &DrawContext<'_>, node: &NodeView) -> Option<u64> {
 
 fn node_symbol(context: &DrawContext<'_>, node: &NodeView) -> (&'static str, Style) {
     match lag(context, node).and_then(|lag| LEVELS.iter().find(|(below, ..)| lag < *below)) {
-        Some((_, sign, _, slot)) => (sign, context.theme.style(*slot)),
+        Some((_, symbol, _, slot)) => (symbol, context.theme.style(*slot)),
         None => (context.glyphs.node(node), context.role(node, true).1),
     }
 }
 
-pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], room: Rect, buf: &mut Buffer) {
+pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], content_area: Rect, buf: &mut Buffer) {
     let state = context.state;
     let theme = context.theme;
     for (node, cell) in context.view.nodes.iter().zip(cells) {
-        if cell.x == room.x + HEAT_LABEL {
-            LineWriter::new(buf, room, cell.y - room.y, state)
+        if cell.x == content_area.x + HEAT_LABEL {
+            LineWriter::new(buf, content_area, cell.y - content_area.y, state)
                 .skip(1)
                 .put(&node.id.to_string(), theme.style(Slot::Heading));
         }
         let mark = if node.id == state.panels.nodes.selected() { context.glyphs.mark } else { " " };
-        let (sign, style) = node_symbol(context, node);
-        LineWriter::new(buf, *cell, 0, state).put(mark, theme.style(Slot::Key)).put(sign, style);
+        let (symbol, style) = node_symbol(context, node);
+        LineWriter::new(buf, *cell, 0, state).put(mark, theme.style(Slot::Key)).put(symbol, style);
     }
-    let mut pen = LineWriter::new(buf, room, room.height.saturating_sub(1), state);
+    let mut writer = LineWriter::new(buf, content_area, content_area.height.saturating_sub(1), state);
     if cells.len() < context.view.nodes.len() {
-        pen.put(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
+        writer.put(&format!(" {} more: z  ", context.view.nodes.len() - cells.len()), theme.style(Slot::Warn));
     }
     // List the leader first, then other non-followers, then followers by descending lag.
     let mut named: Vec<_> = context.view.nodes.iter().map(|node| (node, lag(context, node))).collect();
@@ -57,13 +57,18 @@ pub(crate) fn draw(context: &DrawContext<'_>, cells: &[Rect], room: Rect, buf: &
     named.sort_by_key(|(node, lag)| (!node.is_leader(), context.is_fresh(node), lag.map(std::cmp::Reverse)));
     for (node, lag) in named {
         let words = lag.map_or_else(|| context.role(node, true).0, |lag| format!("lag {lag}"));
-        pen.skip(1).put(&format!("{} {words}", node.id), node_symbol(context, node).1).skip(2);
+        writer.skip(1).put(&format!("{} {words}", node.id), node_symbol(context, node).1).skip(2);
     }
 }
 
 /// Writes the legend of the heat grid.
-pub(crate) fn legend(context: &DrawContext<'_>, pen: &mut LineWriter<'_>) {
-    for (_, sign, words, slot) in LEVELS {
-        pen.skip(1).put(sign, context.theme.style(slot)).skip(1).put(words, context.theme.style(Slot::Muted)).skip(2);
+pub(crate) fn legend(context: &DrawContext<'_>, writer: &mut LineWriter<'_>) {
+    for (_, symbol, words, slot) in LEVELS {
+        writer
+            .skip(1)
+            .put(symbol, context.theme.style(slot))
+            .skip(1)
+            .put(words, context.theme.style(Slot::Muted))
+            .skip(2);
     }
 }

@@ -32,7 +32,7 @@ use crate::tui::widgets::writer::LineWriter;
 #[derive(Clone, Debug, Default)]
 pub struct DiagramPanel {
     flights: Flights,
-    seats: RingOrder,
+    ring_order: RingOrder,
 }
 
 impl DiagramPanel {
@@ -44,13 +44,13 @@ impl DiagramPanel {
         self.flights = flights;
     }
 
-    pub fn seats(&self) -> &RingOrder {
-        &self.seats
+    pub fn ring_order(&self) -> &RingOrder {
+        &self.ring_order
     }
 
     /// Updates the diagram from a new view. Messages are tracked only while the diagram is visible.
     pub fn observe(&mut self, view: &ClusterView, is_visible: bool) {
-        self.seats.observe(view);
+        self.ring_order.observe(view);
         if is_visible {
             self.flights.observe(view);
         }
@@ -72,21 +72,22 @@ pub(crate) fn toggle(state: &mut State) {
 }
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
-    if areas.picture.is_empty() {
+    if areas.diagram.is_empty() {
         return;
     }
-    let is_staged = active_show(state).is_some();
+    let is_presenting = active_show(state).is_some();
     let has_table = !areas.nodes.is_empty();
     let key = |action| state.keymap.key_of(action);
     let keys = if has_table {
         format!("1-9 select  Enter details  {} enlarges", key(BrowseAction::Zoom))
     } else {
-        format!("1-9 select  {} table", key(BrowseAction::Picture))
+        format!("1-9 select  {} table", key(BrowseAction::Diagram))
     };
     let note = [span(keys, theme.style(Slot::Muted))];
-    let focused = state.layout.focus() == Pane::Nodes && !has_table && !is_staged;
-    let frame = PaneFrame { title: "Cluster", note: if is_staged { &[] } else { &note }, focused, boxed: areas.boxed };
-    let inner = draw_frame(state, theme, areas.picture, buf, &frame);
+    let focused = state.layout.focus() == Pane::Nodes && !has_table && !is_presenting;
+    let frame =
+        PaneFrame { title: "Cluster", note: if is_presenting { &[] } else { &note }, focused, boxed: areas.boxed };
+    let inner = draw_frame(state, theme, areas.diagram, buf, &frame);
     // Leave the diagram empty behind a pop-up, which would cut the cards in half.
     let is_below = matches!(state.mode, InputMode::Drills(_)) && state.drill.is_some() && has_table;
     if !is_below && !matches!(state.mode, InputMode::Browse | InputMode::Prompt(_)) {
@@ -106,15 +107,15 @@ impl Widget for Diagram<'_> {
     fn render(self, area: Rect, buf: &mut Buffer) {
         let Self { context, has_table } = self;
         let DrawContext { state, theme, .. } = context;
-        let is_staged = active_show(state).is_some();
+        let is_presenting = active_show(state).is_some();
         // A presentation shows its own text instead of the caption.
-        let room = if is_staged { area } else { placement::node_area(area) };
-        let nodes = state.panels.diagram.seats().order(&state.view);
-        let places = placement::place_nodes(room, nodes.len());
+        let content_area = if is_presenting { area } else { placement::node_area(area) };
+        let nodes = state.panels.diagram.ring_order().order(&state.view);
+        let places = placement::place_nodes(content_area, nodes.len());
         let placed: Vec<_> = nodes.into_iter().zip(places.all().iter().copied()).collect();
         match &places {
-            Placement::Heat(cells) => heat::draw(&context, cells, room, buf),
-            Placement::Ring(_) => canvas::draw(&context, &placed, room, buf),
+            Placement::Heat(cells) => heat::draw(&context, cells, content_area, buf),
+            Placement::Ring(_) => canvas::draw(&context, &placed, content_area, buf),
             Placement::Grid(_) | Placement::Tiles(_) => {}
         }
         for (node, place) in placed {
@@ -124,12 +125,12 @@ impl Widget for Diagram<'_> {
                 Placement::Heat(_) => {}
             }
         }
-        if room != area {
-            let pen = &mut LineWriter::new(buf, area, area.height - 1, state);
+        if content_area != area {
+            let writer = &mut LineWriter::new(buf, area, area.height - 1, state);
             match places {
-                _ if state.view.members.is_joint() => draw_majorities(&context, pen),
-                Placement::Heat(_) => heat::legend(&context, pen),
-                _ => _ = pen.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
+                _ if state.view.members.is_joint() => draw_majorities(&context, writer),
+                Placement::Heat(_) => heat::legend(&context, writer),
+                _ => _ = writer.skip(1).put(&caption(&state.view).unwrap_or_default(), theme.style(Slot::Text)),
             }
         }
     }
@@ -181,14 +182,17 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
 
 /// Writes how many voters are up and how many are needed in each half of a joint configuration
 /// (Raft paper, §6).
-pub(crate) fn draw_majorities(context: &DrawContext<'_>, pen: &mut LineWriter<'_>) {
+pub(crate) fn draw_majorities(context: &DrawContext<'_>, writer: &mut LineWriter<'_>) {
     let view = context.view;
     let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
-    pen.skip(1).put("two majorities:", context.theme.style(Slot::Title));
+    writer.skip(1).put("two majorities:", context.theme.style(Slot::Title));
     for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
         let up = voters.iter().filter(is_up).count();
         let needed = voters.len() / 2 + 1;
-        let (sign, slot) = if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
-        pen.skip(2).put(&format!("{sign} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
+        let (symbol, slot) =
+            if up >= needed { (context.glyphs.good, Slot::Ok) } else { (context.glyphs.bad, Slot::Bad) };
+        writer
+            .skip(2)
+            .put(&format!("{symbol} {word} {up}/{} up, needs {needed}", voters.len()), context.theme.style(slot));
     }
 }
