@@ -13,8 +13,6 @@ pub(crate) mod headless;
 pub(crate) mod mutants;
 #[path = "../tests/it/support/node_dirs.rs"]
 pub(crate) mod node_dirs;
-#[path = "../tests/it/support/past.rs"]
-pub(crate) mod past;
 #[path = "../tests/it/support/probes.rs"]
 pub(crate) mod probes;
 #[path = "../tests/it/support/screen.rs"]

@@ -10,6 +10,7 @@
 //! [`Checker`](super::Checker) makes stronger checks, because it sees every write and message.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::history::{EncodedCall, HistoryEvent};
 use super::linearizability::window::{ClientWindow, OpenOperation};

@@ -10,8 +10,7 @@ use crate::model::Recent;
 pub(crate) use crate::model::{Latency, LogFacts, Metrics};
 use crate::raft::message::AppendOutcome;
 use crate::raft::{
-    Cause, Digest, Envelope, Event, EventKind, Index, LogPosition, Message, MessageKind, NodeId, Role, Status, TICK_US,
-    Ticks,
+    Cause, Envelope, Event, EventKind, Index, LogPosition, Message, MessageKind, NodeId, Role, Status, TICK_US, Ticks,
 };
 
 /// The maximum number of samples kept for percentiles.

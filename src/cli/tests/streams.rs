@@ -15,7 +15,8 @@ pub(super) struct SharedOutput(Arc<Mutex<Vec<u8>>>);
 
 impl SharedOutput {
     pub(super) fn text(&self) -> String {
-        String::from_utf8(self.0.lock().expect("the lock should not be poisoned").clone()).expect("it is text")
+        String::from_utf8(self.0.lock().expect("the lock should not be poisoned").clone())
+            .expect("the output should be UTF-8")
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
@@ -34,7 +35,7 @@ impl io::Write for SharedOutput {
     }
 }
 
-/// An input that gives what is sent to it, and ends with its sender.
+/// An input that yields the lines sent on a channel, and ends when the sender is dropped.
 pub(super) struct ChannelInput {
     sent: mpsc::UnboundedReceiver<String>,
     ready: VecDeque<u8>,

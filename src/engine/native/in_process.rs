@@ -478,7 +478,7 @@ impl Launcher for InProcessCluster {
     }
 
     fn info(&self) -> ClusterInfo {
-        let data_dir = self.data_dir.as_ref().map_or_else(|| "memory".to_owned(), DataDir::shown);
+        let data_dir = self.data_dir.as_ref().map_or_else(|| "memory".to_owned(), DataDir::display_path);
         let (cluster, real) = self.clock.pace();
         ClusterInfo {
             name: NAME.into(),

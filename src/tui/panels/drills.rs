@@ -252,12 +252,7 @@ pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
     let title = drills.picked().map_or_else(String::new, |(_, drill)| drill.name.clone());
     state.mode = InputMode::Drills(drills);
     state.search = None;
-    state.drill = Some(DrillRun {
-        title,
-        progress: crate::drill::progress::DrillProgress::default(),
-        is_aborting: false,
-        end: None,
-    });
+    state.drill = Some(DrillRun { title, progress: DrillProgress::default(), is_aborting: false, end: None });
     vec![Effect::StartDrill(request)]
 }
 

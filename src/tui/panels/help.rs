@@ -49,7 +49,7 @@ const MAIN_ACTIONS: [BrowseAction; 10] = {
     [Digit, Crash, Restart, Partition, Heal, Submit, Load, Clock, Why, Command]
 };
 
-const GLOSSARY: &str = include_str!("../../docs/reference/glossary.md");
+const GLOSSARY: &str = include_str!("../../../docs/reference/glossary.md");
 
 /// The width of the key column.
 const KEY_WIDTH: u16 = 12;

@@ -20,8 +20,7 @@ const CELL_WIDTH: (u16, u16) = (9, 14);
 /// Returns a blocked link, preferring one of the selected node.
 pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
-    let is_closed =
-        |from, to| matches!(insight::link(&state.view, from, to).reachability, insight::Reachability::Closed { .. });
+    let is_closed = |from, to| matches!(insight::link(&state.view, from, to).reachability, Reachability::Closed { .. });
     let is_bad = |(from, to): &(NodeId, NodeId)| from != to && (state.view.is_cut(*from, *to) || is_closed(*from, *to));
     let mut bad: Vec<_> = ids().flat_map(|from| ids().map(move |to| (from, to))).filter(is_bad).collect();
     bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.panels.nodes.selected()));

@@ -319,7 +319,7 @@ impl LogMatrix<'_> {
         indexes.sort_by_key(|(_, index)| self.selected != Some(*index));
         let mut taken: Vec<(u16, u16)> = Vec::new();
         for (place, index) in indexes {
-            let digits = layout::digits(index.0);
+            let digits = digits(index.0);
             let from = (self.start_of(area, place) + 2).min(self.start_of(area, place + 1).saturating_sub(digits));
             if from >= area.x && taken.iter().all(|(start, end)| from > *end || from + digits < *start) {
                 taken.push((from, from + digits));
@@ -427,7 +427,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
     shown.reverse();
     let marked = selected_entry(state);
     let place = marked.and_then(|marked| shown.iter().position(|index| Index(*index) == marked)).unwrap_or(0);
-    let wide = usize::from(layout::digits(layout::log_end(state)));
+    let wide = usize::from(digits(layout::log_end(state)));
     let muted = theme.style(Slot::Muted);
     let items = shown.into_iter().map(Index).map(|index| {
         let is_marked = state.panels.log.cursor.is_some() && marked == Some(index);
@@ -469,7 +469,7 @@ pub(crate) fn draw_index_bars(state: &State, theme: &Theme, area: Rect, buf: &mu
     let indices = || state.view.nodes.iter().flat_map(|node| [node.applied, node.commit]).flatten();
     let end = indices().max().unwrap_or_default().0;
     let start = indices().min().unwrap_or_default().0.min(end.saturating_sub(SPAN_MIN));
-    let digits = usize::from(layout::digits(end));
+    let digits = usize::from(digits(end));
     for (row, node) in (0..inner.height).zip(nodes::visible_nodes(state, usize::from(inner.height))) {
         let mut writer = LineWriter::new(buf, inner, row, state);
         let name = [span(node.id.to_string(), context.role(node, true).1)];

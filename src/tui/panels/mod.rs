@@ -57,7 +57,7 @@ pub struct Panels {
 }
 
 impl Panels {
-    fn new(selected: NodeId) -> Self {
+    pub(crate) fn new(selected: NodeId) -> Self {
         Self {
             nodes: NodesPanel::new(selected),
             log: LogPanel::default(),

@@ -13,6 +13,7 @@ mod menus;
 mod mouse;
 mod order;
 mod pages;
+mod past;
 mod presentation;
 mod preview;
 mod sizes;

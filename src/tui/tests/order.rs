@@ -1,8 +1,8 @@
 //! Tests of sorting, filtering and pinning nodes and events.
 
+use super::past;
 use crate::model::{ClusterView, RunState};
 use crate::raft::NodeId;
-use crate::support::past;
 use crate::support::screen::Screen;
 use crate::support::views::{busy, change, healthy};
 use crate::tui::filters;

@@ -2,9 +2,10 @@
 
 use ratatui::layout::Rect;
 
+use super::past;
 use crate::model::ClusterView;
 use crate::support::screen::Screen;
-use crate::support::{past, views};
+use crate::support::views;
 use crate::tui::layout::{SizeClass, areas};
 
 const MODES: [&str; 22] = [

@@ -1,7 +1,7 @@
 //! Tests of the timeline's rendering and navigation.
 
+use super::past::lived;
 use super::snapshot;
-use crate::support::past::lived;
 use crate::support::screen::Screen;
 use crate::tui::elements::Pane;
 use crate::tui::panels::timeline::Timeline;

@@ -48,7 +48,7 @@ impl<'a> DrawContext<'a> {
     /// Returns whether to highlight `node`. A presentation hides the selection until the speaker
     /// selects a node.
     pub(crate) fn is_selected(&self, node: &NodeView) -> bool {
-        self.state.panels.nodes.selected == node.id
+        self.state.panels.nodes.selected() == node.id
             && self
                 .state
                 .presentation

@@ -26,7 +26,6 @@ pub mod mutants;
 pub mod node_dirs;
 pub mod nodes;
 pub mod operator;
-pub mod past;
 pub mod probes;
 pub mod processes;
 pub mod program;

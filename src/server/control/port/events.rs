@@ -49,7 +49,7 @@ impl Default for EventBus {
 impl EventBus {
     /// Broadcasts an event to all subscribers without blocking.
     pub fn emit(&self, at: ClusterTime, what: ClusterEventKind) {
-        if milestones::is_milestone(&what) {
+        if journal::is_milestone(&what) {
             self.write_journal(at, what.clone(), false);
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;

@@ -1,19 +1,18 @@
 //! A sample cluster history, built from session observations and a node's journal.
 
-use raft_tui::insight::History;
-use raft_tui::model::journal::{JournalEntry, JournalPart};
-use raft_tui::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
-use raft_tui::raft::{Cause, Event, EventKind, NodeId, Term};
-
-use super::views::{change, election, healthy};
+use crate::insight::History;
+use crate::model::journal::{JournalEntry, JournalPart};
+use crate::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
+use crate::raft::{Cause, Event, EventKind, NodeId, Term};
+use crate::support::views::{change, election, healthy};
 
 /// The time of day when the session began.
-pub const BEGAN_UNIX_US: u64 = 1_797_951_600_000_000;
+pub(super) const BEGAN_UNIX_US: u64 = 1_797_951_600_000_000;
 
 const SECOND: u64 = 1_000_000;
 
 /// Returns the journal of n1, which led for a minute and shut down before the session began.
-pub fn journal() -> JournalPart {
+pub(super) fn journal() -> JournalPart {
     let entry = |before_s: u64, last: bool, event: ClusterEventKind| JournalEntry {
         unix_us: BEGAN_UNIX_US - before_s * SECOND,
         at_us: 0,
@@ -37,7 +36,7 @@ pub fn journal() -> JournalPart {
 
 /// Returns a view with five minutes of history. n1 crashed at 100 s, the link n3>n5 was slow from
 /// 180 s to 220 s, and n2's disk has been slow since 280 s.
-pub fn lived() -> ClusterView {
+pub(super) fn lived() -> ClusterView {
     let mut history = History::default();
     history.journal(NodeId(1), journal(), BEGAN_UNIX_US, BEGAN_UNIX_US);
     let fault = |text: &str| ActiveFault { text: text.into(), ..ActiveFault::default() };
@@ -66,7 +65,7 @@ pub fn lived() -> ClusterView {
         view.now_us = half * SECOND / 2;
         view.real_us = view.now_us;
         view.unix_us = BEGAN_UNIX_US + view.now_us;
-        view.pace = raft_tui::model::Pace::REAL;
+        view.pace = crate::model::Pace::REAL;
         history.see(&mut view);
         last = view;
     }
