@@ -1,11 +1,11 @@
-//! The rules of the house, read from its source: who may import whom, where outside crates live, words that pure rooms
-//! may not hold, and how long a file may grow. `docs/internals/architecture.md` shows the tables below.
+//! Checks structural rules on the source code: the layering of modules, the use of external crates,
+//! determinism, and size limits. `docs/internals/architecture.md` explains the layers.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each module, from the bottom up, and the others that it may import besides `util`.
+/// The modules from the lowest layer up, each with the modules that it may import besides `util`.
 const MAY_IMPORT: &[(&str, &str)] = &[
     ("util", ""),
     ("raft", ""),
@@ -31,8 +31,8 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ),
 ];
 
-/// Outside crates and the only files or folders that may name them.
-const HOMES: &[(&str, &[&str])] = &[
+/// External crates, each with the only files or directories that may use it.
+const CRATE_USERS: &[(&str, &[&str])] = &[
     ("bincode", &["util/codec.rs"]),
     ("fjall", &["storage/fjall/"]),
     ("ratatui", &["tui/"]),
@@ -91,7 +91,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("unicode_segmentation", &["util/text.rs", "tui/"]),
 ];
 
-/// Rooms whose results depend on nothing but what goes in.
+/// The files and directories whose code must be deterministic and free of I/O.
 const PURE: &[&str] = &[
     "raft/",
     "machine/",
@@ -147,7 +147,7 @@ const PURE: &[&str] = &[
     "tui/layout.rs",
 ];
 
-/// What they may not even name.
+/// The sources of I/O, time and randomness that the files in [`PURE`] must not use.
 const IMPURE: &[&str] = &[
     "tokio",
     "std::fs",
@@ -161,49 +161,49 @@ const IMPURE: &[&str] = &[
     "HashSet",
 ];
 
-/// Who may name the key-value store. All others know a machine by its `CommandSet`.
-const NAME_THE_STORE: &[&str] = &[
+/// The paths that may use the key-value store directly. All other code must use `CommandSet`.
+const KV_STORE_USERS: &[&str] = &[
     "engine/nats/api.rs",
     "machine/",
-    // It translates the store's commands into etcd's.
+    // This file translates key-value commands into etcd requests.
     "engine/etcd/clients.rs",
-    // They are about its commands: histories of them, their judge, and the clients that it judges.
+    // The history checker and the simulated clients depend on the meaning of key-value commands.
     "check/",
     "sim/",
 ];
 
-/// A file is split by responsibility long before it has this many lines.
-const LINES_MAX: usize = 1_000;
+/// The maximum number of lines in a source file.
+const FILE_LINES_MAX: usize = 1_000;
 
-/// Structs, enums, traits, functions, constants and type aliases that `cargo doc` shows, at most.
-const DOCUMENTED_MAX: usize = 150;
+/// The maximum number of top-level items in the documented public API.
+const PUBLIC_ITEMS_MAX: usize = 150;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn files_below(folder: &Path, into: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(folder).expect("the source directory should exist");
+fn collect_rust_files(dir: &Path, into: &mut Vec<PathBuf>) {
+    let entries = fs::read_dir(dir).expect("the source directory should exist");
     for entry in entries.flatten() {
         let path = entry.path();
         // Generated files follow no style rules.
         if path.is_dir() && !path.ends_with("target") && !path.ends_with("frozen") {
-            files_below(&path, into);
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
+            collect_rust_files(&path, into);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
             into.push(path);
         }
     }
     into.sort();
 }
 
-/// Path below `src/` and text of every source file.
+/// Returns the text of every source file, keyed by its path relative to `src/`.
 fn sources() -> BTreeMap<String, String> {
     let src = root().join("src");
     let mut files = Vec::new();
-    files_below(&src, &mut files);
+    collect_rust_files(&src, &mut files);
     let read = |path: PathBuf| {
-        let name = path.strip_prefix(&src).expect("it is below src").to_string_lossy().into_owned();
-        (name, fs::read_to_string(path).expect("source is text"))
+        let name = path.strip_prefix(&src).expect("the path should be in src").to_string_lossy().into_owned();
+        (name, fs::read_to_string(path).expect("the source should be readable"))
     };
     files.into_iter().map(read).collect()
 }
@@ -215,7 +215,7 @@ fn sources_without_tests() -> BTreeMap<String, String> {
     sources
 }
 
-/// A file's lines without comments and without the test module at its end.
+/// Returns a file's numbered lines, without comments and without the trailing test module.
 fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     text.lines().enumerate().filter_map(|(number, line)| {
@@ -224,116 +224,120 @@ fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-fn room(name: &str) -> &str {
+fn module_of(name: &str) -> &str {
     name.split('/').next().unwrap_or_default().trim_end_matches(".rs")
 }
 
-fn is_word_at(line: &str, at: usize, word: &str) -> bool {
-    let outside = |c: Option<char>| c.is_none_or(|c| !c.is_alphanumeric() && c != '_');
-    let (before, rest) = line.split_at(at);
-    outside(before.chars().next_back()) && outside(rest.split_at(word.len()).1.chars().next())
+fn is_word_at(line: &str, index: usize, word: &str) -> bool {
+    let is_boundary = |c: Option<char>| c.is_none_or(|c| !c.is_alphanumeric() && c != '_');
+    let (before, rest) = line.split_at(index);
+    is_boundary(before.chars().next_back()) && is_boundary(rest.split_at(word.len()).1.chars().next())
 }
 
-fn names_word(line: &str, word: &str) -> bool {
-    line.match_indices(word).any(|(at, _)| is_word_at(line, at, word))
+fn contains_word(line: &str, word: &str) -> bool {
+    line.match_indices(word).any(|(index, _)| is_word_at(line, index, word))
 }
 
-/// Names that a `use crate::{a, b::c}` or `crate::a::b` brings in.
-fn imported_rooms(line: &str) -> Vec<String> {
+/// Returns the top-level modules that a line refers to with `crate::a` or `crate::{a, b}`.
+fn imported_modules(line: &str) -> Vec<String> {
     let word = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
-    let mut rooms = Vec::new();
-    for (at, found) in line.match_indices("crate::") {
-        let rest = line.split_at(at + found.len()).1;
+    let mut modules = Vec::new();
+    for (index, found) in line.match_indices("crate::") {
+        let rest = line.split_at(index + found.len()).1;
         match rest.strip_prefix('{') {
-            Some(list) => rooms.extend(list.split(',').map(|part| word(part.trim_start()))),
-            None => rooms.push(word(rest)),
+            Some(list) => modules.extend(list.split(',').map(|part| word(part.trim_start()))),
+            None => modules.push(word(rest)),
         }
     }
-    rooms
+    modules
 }
 
 #[test]
-fn nothing_imports_upward() {
-    let mut wrong = Vec::new();
+fn modules_import_only_lower_layers() {
+    let mut violations = Vec::new();
     for (name, text) in sources_without_tests() {
-        let here = room(&name);
-        if here == "main" || here == "lib" {
+        let importer = module_of(&name);
+        if importer == "main" || importer == "lib" {
             continue;
         }
-        let Some((_, allowed)) = MAY_IMPORT.iter().find(|(room, _)| *room == here) else {
-            wrong.push(format!("src/{name}: the room `{here}` has no floor; give it one in this test"));
+        let Some((_, allowed)) = MAY_IMPORT.iter().find(|(module, _)| *module == importer) else {
+            violations.push(format!("src/{name}: add the module `{importer}` to MAY_IMPORT"));
             continue;
         };
         for (number, line) in code(&text) {
-            for imported in imported_rooms(line) {
-                let known = MAY_IMPORT.iter().any(|(room, _)| *room == imported);
-                if known && imported != here && imported != "util" && !allowed.split(' ').any(|one| one == imported) {
-                    wrong.push(format!("src/{name}:{number}: `{here}` may not import `{imported}`"));
+            for imported in imported_modules(line) {
+                let known = MAY_IMPORT.iter().any(|(module, _)| *module == imported);
+                if known && imported != importer && imported != "util" && !allowed.split(' ').any(|one| one == imported)
+                {
+                    violations.push(format!("src/{name}:{number}: `{importer}` may not import `{imported}`"));
                 }
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// Looks at each line of code in the files that are `judged`, given by their paths below `src/`; `wrong` says what breaks a rule.
-fn judge(judged: impl Fn(&str) -> bool, wrong: impl Fn(&str, &str) -> Vec<String>) {
+/// Runs `check` on each code line of the files that `includes` selects, and asserts that it finds
+/// no violations. Paths are relative to `src/`.
+fn check_lines(includes: impl Fn(&str) -> bool, check: impl Fn(&str, &str) -> Vec<String>) {
     let mut found = Vec::new();
-    for (name, text) in sources_without_tests().into_iter().filter(|(name, _)| judged(name)) {
+    for (name, text) in sources_without_tests().into_iter().filter(|(name, _)| includes(name)) {
         for (number, line) in code(&text) {
-            found.extend(wrong(&name, line).into_iter().map(|why| format!("src/{name}:{number}: {why}")));
+            found.extend(check(&name, line).into_iter().map(|message| format!("src/{name}:{number}: {message}")));
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
-fn is_below(name: &str, places: &[&str]) -> bool {
-    places.iter().any(|place| name.starts_with(place))
+fn is_below(name: &str, prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Whether a line names `path`, which ends in `::`, and not one that only ends like it.
-fn names_path(line: &str, path: &str, more: &[char]) -> bool {
-    line.match_indices(path).any(|(at, _)| {
-        let before = line.split_at(at).0.chars().next_back();
-        before.is_none_or(|c| !c.is_alphanumeric() && c != '_' && !more.contains(&c))
+/// Returns whether `line` contains a path prefix such as `rand::`. A match does not count if it
+/// follows an identifier character or one of `not_after`.
+fn contains_path(line: &str, path: &str, not_after: &[char]) -> bool {
+    line.match_indices(path).any(|(index, _)| {
+        let before = line.split_at(index).0.chars().next_back();
+        before.is_none_or(|c| !c.is_alphanumeric() && c != '_' && !not_after.contains(&c))
     })
 }
 
 #[test]
-fn outside_crates_stay_in_their_homes() {
-    judge(
+fn external_crates_are_used_only_in_listed_files() {
+    check_lines(
         |_| true,
         |name, line| {
-            let strays = HOMES
-                .iter()
-                .filter(|(outside, homes)| !is_below(name, homes) && names_path(line, &format!("{outside}::"), &[':']));
-            strays.map(|(outside, homes)| format!("`{outside}` is at home in {}", homes.join(", "))).collect()
+            let misplaced = CRATE_USERS.iter().filter(|(krate, allowed)| {
+                !is_below(name, allowed) && contains_path(line, &format!("{krate}::"), &[':'])
+            });
+            misplaced.map(|(krate, allowed)| format!("`{krate}` may only be used in {}", allowed.join(", "))).collect()
         },
     );
 }
 
 #[test]
-fn pure_rooms_know_no_clock_disk_or_chance() {
-    judge(
+fn pure_modules_use_no_clock_io_or_randomness() {
+    check_lines(
         |name| is_below(name, PURE),
         |_, line| {
-            let names =
-                |word: &&&str| if word.ends_with("::") { names_path(line, word, &[]) } else { names_word(line, word) };
-            IMPURE.iter().filter(names).map(|word| format!("a pure room may not name `{word}`")).collect()
+            let names = |word: &&&str| {
+                if word.ends_with("::") { contains_path(line, word, &[]) } else { contains_word(line, word) }
+            };
+            IMPURE.iter().filter(names).map(|word| format!("deterministic code may not use `{word}`")).collect()
         },
     );
 }
 
 #[test]
-fn what_shows_a_cluster_names_no_engine_and_no_wire_protocol() {
+fn console_modules_name_no_engine_or_wire_protocol() {
     const NEUTRAL: &[&str] = &["session/", "insight/", "drill/", "tui/"];
     const WIRE: &[&str] = &["protocol", "NodeState", "Welcome", "Connection", "FromNode", "ToNode"];
-    judge(
+    check_lines(
         |name| is_below(name, NEUTRAL),
         |_, line| {
             let lower = line.to_lowercase();
             let engines = ["etcd", "nats", "vault", "nomad", "consul"].into_iter().filter(|word| lower.contains(word));
-            let wire = WIRE.iter().copied().filter(|word| !line.contains('"') && names_word(line, word));
+            let wire = WIRE.iter().copied().filter(|word| !line.contains('"') && contains_word(line, word));
             engines
                 .chain(wire)
                 .map(|word| format!("names `{word}`; use the model and the traits of a member"))
@@ -363,33 +367,33 @@ fn cli_names_no_engine_outside_help_text() {
     assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// What asks another clock than the launcher's.
-const OTHER_CLOCKS: &[&str] =
+/// The calls that use real time instead of the launcher's clock.
+const REAL_TIME_CALLS: &[&str] =
     &["Instant::now", ".elapsed()", "time::sleep", "time::timeout", "time::interval", "SystemTime"];
 
 #[test]
-fn the_hub_takes_time_only_from_its_launcher() {
-    judge(
+fn hub_uses_only_launcher_clock() {
+    check_lines(
         |name| name.starts_with("session/hub/"),
         |_, line| {
-            let others = OTHER_CLOCKS.iter().filter(|word| line.contains(**word));
-            others.map(|word| format!("`{word}`: ask the session's clock")).collect()
+            let others = REAL_TIME_CALLS.iter().filter(|word| line.contains(**word));
+            others.map(|word| format!("`{word}`: use the session's clock")).collect()
         },
     );
 }
 
 #[test]
-fn consoles_work_with_any_machine() {
-    judge(
-        |name| !is_below(name, NAME_THE_STORE),
+fn kv_store_is_used_only_in_listed_files() {
+    check_lines(
+        |name| !is_below(name, KV_STORE_USERS),
         |_, line| {
-            let named = ["kv", "KvStore"].into_iter().filter(|word| names_word(line, word));
+            let named = ["kv", "KvStore"].into_iter().filter(|word| contains_word(line, word));
             named.map(|word| format!("names `{word}`; use the machine's `CommandSet`")).collect()
         },
     );
 }
 
-/// Modules that a file declares and that are not in the documentation.
+/// Returns the modules that a file declares with `#[doc(hidden)]`.
 fn hidden_modules(text: &str) -> Vec<String> {
     let lines: Vec<_> = text.lines().collect();
     let hidden = lines.windows(2).filter(|pair| pair[0].trim() == "#[doc(hidden)]");
@@ -398,92 +402,98 @@ fn hidden_modules(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_documented_interface_stays_small() {
+fn public_api_stays_within_item_limit() {
     const ITEMS: &[&str] = &["struct", "enum", "trait", "fn", "const", "static", "type", "async"];
     let sources = sources_without_tests();
     let mut hidden = Vec::new();
     for (name, text) in &sources {
-        let folder = name.strip_suffix("mod.rs").or_else(|| name.strip_suffix("lib.rs"));
-        hidden.extend(folder.into_iter().flat_map(|folder| {
+        let dir = name.strip_suffix("mod.rs").or_else(|| name.strip_suffix("lib.rs"));
+        hidden.extend(dir.into_iter().flat_map(|dir| {
             hidden_modules(text)
                 .into_iter()
-                .flat_map(move |module| [format!("{folder}{module}/"), format!("{folder}{module}.rs")])
+                .flat_map(move |module| [format!("{dir}{module}/"), format!("{dir}{module}.rs")])
         }));
     }
-    assert!(hidden.iter().any(|path| path == "session/"), "lib.rs hides what is no interface");
-    let (mut count, mut counts) = (0, Vec::new());
+    assert!(hidden.iter().any(|path| path == "session/"), "lib.rs should hide the internal modules");
+    let mut count = 0;
+    let mut counts = Vec::new();
     for (name, text) in sources.iter().filter(|(name, _)| !hidden.iter().any(|path| name.starts_with(path.as_str()))) {
         let items = text.lines().filter_map(|line| line.strip_prefix("pub ")?.split(' ').next());
         let items = items.filter(|word| ITEMS.contains(word)).count();
         counts.push(format!("{items:4} {name}"));
         count += items;
     }
-    assert!(count <= DOCUMENTED_MAX, "{count} items are documented, {DOCUMENTED_MAX} are the most: {counts:#?}");
+    assert!(
+        count <= PUBLIC_ITEMS_MAX,
+        "{count} items are documented, but the limit is {PUBLIC_ITEMS_MAX}: {counts:#?}"
+    );
 }
 
 #[test]
-fn files_stay_short() {
+fn files_stay_within_line_limit() {
     let mut files = Vec::new();
-    for folder in ["src", "tests", "benches"] {
-        files_below(&root().join(folder), &mut files);
+    for dir in ["src", "tests", "benches"] {
+        collect_rust_files(&root().join(dir), &mut files);
     }
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for path in files {
-        let name = path.strip_prefix(root()).expect("it is below the root").to_string_lossy().into_owned();
-        let lines = fs::read_to_string(&path).expect("source is text").lines().count();
-        if lines > LINES_MAX {
-            wrong.push(format!("{name} has {lines} lines, {LINES_MAX} is the most"));
+        let name =
+            path.strip_prefix(root()).expect("the path should be in the repository").to_string_lossy().into_owned();
+        let lines = fs::read_to_string(&path).expect("the source should be readable").lines().count();
+        if lines > FILE_LINES_MAX {
+            violations.push(format!("{name} has {lines} lines, but the limit is {FILE_LINES_MAX}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// No function is longer, from its signature to its last brace.
+/// The maximum number of lines in a function, from its signature to its closing brace.
 const FUNCTION_LINES_MAX: usize = 100;
 
 #[test]
-fn functions_fit_on_a_page() {
+fn functions_stay_within_line_limit() {
     let mut files = Vec::new();
-    for folder in ["src", "tests", "benches", "examples"] {
-        files_below(&root().join(folder), &mut files);
+    for dir in ["src", "tests", "benches", "examples"] {
+        collect_rust_files(&root().join(dir), &mut files);
     }
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for path in files {
-        let name = path.strip_prefix(root()).expect("it is below the root").to_string_lossy().into_owned();
-        let text = fs::read_to_string(&path).expect("source is text");
+        let name =
+            path.strip_prefix(root()).expect("the path should be in the repository").to_string_lossy().into_owned();
+        let text = fs::read_to_string(&path).expect("the source should be readable");
         let lines: Vec<_> = text.lines().collect();
-        for (at, line) in lines.iter().enumerate() {
+        for (index, line) in lines.iter().enumerate() {
             let code = line.trim_start();
-            let begins = ["fn ", "pub fn ", "async fn ", "pub async fn ", "const fn ", "pub const fn "];
-            let is_function =
-                begins.iter().any(|begin| code.starts_with(begin)) || code.starts_with("pub(") && code.contains(" fn ");
-            // Those of a macro have no end of their own.
+            let prefixes = ["fn ", "pub fn ", "async fn ", "pub async fn ", "const fn ", "pub const fn "];
+            let is_function = prefixes.iter().any(|prefix| code.starts_with(prefix))
+                || (code.starts_with("pub(") && code.contains(" fn "));
+            // Skip functions in macro definitions, which rustfmt does not lay out.
             if !is_function || code.contains("fn $") {
                 continue;
             }
             let opens =
-                lines.iter().skip(at).find(|line| line.ends_with('{') || line.ends_with(';') || line.ends_with('}'));
+                lines.iter().skip(index).find(|line| line.ends_with('{') || line.ends_with(';') || line.ends_with('}'));
             if !opens.is_some_and(|line| line.ends_with('{')) {
                 continue;
             }
-            // The formatter puts the last brace below the first word.
+            // rustfmt indents the closing brace like the signature.
             let end = format!("{}}}", line.split_at(line.len() - code.len()).0);
-            let length = lines.iter().skip(at).position(|line| *line == end).map_or(0, |last| last + 1);
+            let length = lines.iter().skip(index).position(|line| *line == end).map_or(0, |last| last + 1);
             if length > FUNCTION_LINES_MAX {
-                wrong.push(format!("{name}:{}: {length} lines, {FUNCTION_LINES_MAX} is the most", at + 1));
+                violations.push(format!("{name}:{}: {length} lines, but the limit is {FUNCTION_LINES_MAX}", index + 1));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-/// Files that headers and comments of the source name, as `room/file.rs` or beside the file itself.
+/// A comment may name a file by a suffix of its path, or by its path in the repository.
 #[test]
-fn files_that_are_named_exist() {
+fn files_mentioned_in_comments_exist() {
     let sources = sources();
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for (name, text) in &sources {
-        let folder = name.rsplit_once('/').map_or("", |(folder, _)| folder);
+        let dir = name.rsplit_once('/').map_or("", |(dir, _)| dir);
         for (number, line) in text.lines().enumerate().filter(|(_, line)| line.trim_start().starts_with("//")) {
             for named in line
                 .split('`')
@@ -491,42 +501,43 @@ fn files_that_are_named_exist() {
                 .step_by(2)
                 .filter(|word| word.split_once('.').is_some_and(|(_, end)| end == "rs"))
             {
-                let beside = if folder.is_empty() { named.to_owned() } else { format!("{folder}/{named}") };
-                let is_there = sources.contains_key(named)
+                let beside = if dir.is_empty() { named.to_owned() } else { format!("{dir}/{named}") };
+                let exists = sources.contains_key(named)
                     || sources.contains_key(&beside)
                     || sources.keys().any(|file| file.ends_with(&format!("/{named}")))
                     || root().join(named).is_file();
-                if !is_there {
-                    wrong.push(format!("src/{name}:{}: there is no `{named}`", number + 1));
+                if !exists {
+                    violations.push(format!("src/{name}:{}: there is no `{named}`", number + 1));
                 }
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
-fn every_file_says_what_it_is() {
-    let mut wrong = Vec::new();
+fn every_source_file_starts_with_module_comment() {
+    let mut violations = Vec::new();
     for (name, text) in sources() {
         if !text.starts_with("//! ") {
-            wrong.push(format!("src/{name} does not open with what it is"));
+            violations.push(format!("src/{name} does not start with a `//!` comment"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
-fn the_architecture_shows_these_tables() {
+fn architecture_page_mentions_every_module() {
     let text = fs::read_to_string(root().join("docs/internals/architecture.md"))
-        .expect("docs/internals/architecture.md is there");
+        .expect("docs/internals/architecture.md should exist");
     let mut missing = Vec::new();
-    for (room, _) in MAY_IMPORT {
-        let there = root().join("src").join(room).is_dir() || root().join("src").join(format!("{room}.rs")).is_file();
-        if there && !text.contains(&format!("`{room}`")) {
-            missing.push(*room);
+    for (module, _) in MAY_IMPORT {
+        let exists =
+            root().join("src").join(module).is_dir() || root().join("src").join(format!("{module}.rs")).is_file();
+        if exists && !text.contains(&format!("`{module}`")) {
+            missing.push(*module);
         }
     }
-    assert!(missing.is_empty(), "docs/internals/architecture.md does not name the rooms {missing:?}");
-    assert!(text.lines().count() < 400, "docs/internals/architecture.md is to stay under 400 lines");
+    assert!(missing.is_empty(), "docs/internals/architecture.md does not mention the modules {missing:?}");
+    assert!(text.lines().count() < 400, "docs/internals/architecture.md should stay under 400 lines");
 }
