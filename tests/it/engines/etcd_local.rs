@@ -4,7 +4,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::command::{Ran, run, run_with};
 use crate::support::etcd::program;
-use crate::support::processes::with_word;
+use crate::support::processes::pids_matching;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
@@ -43,10 +43,10 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
         terminal.press(keys);
         terminal.until(shown, |screen| screen.to_lowercase().contains(&shown.to_lowercase()));
     }
-    assert_eq!(with_word(&data).len(), 3);
+    assert_eq!(pids_matching(&data).len(), 3);
     kill_process(Pid::from_raw(terminal.id().cast_signed()).expect("the process should have an ID"), Signal::KILL)
         .expect("the child should accept the signal");
-    until("the members have ended", || with_word(&data).is_empty().then_some(()));
+    until("the members have ended", || pids_matching(&data).is_empty().then_some(()));
 }
 
 #[test]

@@ -202,7 +202,7 @@ fn keep_flag_leaves_nodes_running_and_prints_attach_command() {
     let mut console = attach(words[0], &words[1..]);
     console.leader();
     assert_eq!(console.value("read kept"), "yes");
-    for pid in crate::support::processes::with_word(&data) {
+    for pid in crate::support::processes::pids_matching(&data) {
         if pid != console.id() {
             let pid = rustix::process::Pid::from_raw(pid.cast_signed()).expect("the pid should be valid");
             // The process may have exited already.

@@ -1,6 +1,6 @@
 //! Tests `raft-tui --processes`, which runs each node as a child process.
 
-use crate::support::processes::with_word;
+use crate::support::processes::pids_matching;
 use crate::support::program::{Program, run_plain};
 use crate::support::wait::eventually;
 
@@ -60,9 +60,9 @@ fn killing_console_stops_all_children_even_paused_ones() {
     console.good("wait leader");
     console.good("pause n2");
     // The four processes are the three nodes and the console.
-    assert_eq!(with_word(&data).len(), 4, "{:?}", with_word(&data));
+    assert_eq!(pids_matching(&data).len(), 4, "{:?}", pids_matching(&data));
     console.kill();
-    eventually!(with_word(&data).is_empty(), "still running: {:?}", with_word(&data));
+    eventually!(pids_matching(&data).is_empty(), "still running: {:?}", pids_matching(&data));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::processes::{Nodes, with_word};
+use crate::support::processes::{Nodes, pids_matching};
 use crate::support::terminal::Terminal;
 use crate::support::wait::eventually;
 
@@ -16,7 +16,7 @@ fn wait_for_dialog(terminal: &Terminal, text: &str) {
 }
 
 fn assert_no_processes(pattern: &str) {
-    eventually!(with_word(pattern).is_empty(), "still running: {:?}", with_word(pattern));
+    eventually!(pids_matching(pattern).is_empty(), "still running: {:?}", pids_matching(pattern));
 }
 
 fn assert_restored(terminal: &Terminal) {
@@ -57,7 +57,7 @@ fn closing_terminal_stops_all_child_processes() {
     let data = dir.path().join("data").display().to_string();
     let mut terminal = Terminal::start(80, 24, &["--processes", "--nodes", "3", "--pace", "real", "--data-dir", &data]);
     terminal.until_shown("leads t");
-    assert!(with_word(&data).len() > 3, "{:?}", with_word(&data));
+    assert!(pids_matching(&data).len() > 3, "{:?}", pids_matching(&data));
     terminal.close();
     terminal.end();
     assert_no_processes(&data);
@@ -94,7 +94,7 @@ fn dashboard_heals_remote_faults_on_quit() {
     let mut other = Terminal::start(120, 40, &["attach", &nodes.address(2), "--token-file", &nodes.token("viewer")]);
     other.until_shown("by carl");
     // A node that is suspended from outside first appears stale, and then shows `no data`.
-    let paused = with_word(&nodes.path("n3").display().to_string());
+    let paused = pids_matching(&nodes.path("n3").display().to_string());
     let pid = paused.first().and_then(|pid| Pid::from_raw(pid.cast_signed())).expect("the node should be running");
     kill_process(pid, Signal::STOP).expect("the signal should be sent");
     terminal.until_shown("n3 ? no data");

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::command::{Owned, Ran, finish};
 use crate::support::nodes::{PROGRAM, free_ports, write_secret};
-use crate::support::processes::{Nodes, with_word};
+use crate::support::processes::{Nodes, pids_matching};
 use crate::support::require::{Need, require};
 use crate::support::second_machine::Ledger;
 use crate::support::wait::until;
@@ -120,7 +120,7 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
     );
     let page = fs::read_to_string(staging.0.path("out/drill.html")).expect("the file should be readable");
     assert!(["probe shop is ok", "probe shop failed", "503"].iter().all(|text| page.contains(text)), "{page}");
-    until("the probe's processes have ended", || with_word(&marker).is_empty().then_some(()));
+    until("the probe's processes have ended", || pids_matching(&marker).is_empty().then_some(()));
 
     staging.expect(
         staging.drill(&format!("{STEP}[probe.shop]\nrun = 'no-such-program'")),

@@ -291,7 +291,7 @@ fn node_survives_sighup_and_reopens_log() {
     let rotated = nodes.path("aside");
     fs::rename(&log, &rotated).expect("the rename should succeed");
     let command_line = nodes.path("n1").display().to_string();
-    let pid = crate::support::processes::with_word(&command_line)[0];
+    let pid = crate::support::processes::pids_matching(&command_line)[0];
     let pid = rustix::process::Pid::from_raw(pid.cast_signed()).expect("the pid should be valid");
     rustix::process::kill_process(pid, rustix::process::Signal::HUP).expect("the signal should be sent");
     until("there is a new log", || fs::metadata(&log).is_ok_and(|meta| meta.len() > 0));

@@ -142,7 +142,7 @@ impl Drop for Nodes {
 
 /// Returns the ids of all processes whose command line contains `pattern`.
 #[cfg(target_os = "linux")]
-pub fn with_word(pattern: &str) -> Vec<u32> {
+pub fn pids_matching(pattern: &str) -> Vec<u32> {
     let processes = std::fs::read_dir("/proc").expect("the directory should be readable");
     let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let matches = |pid: &u32| {
@@ -155,7 +155,7 @@ pub fn with_word(pattern: &str) -> Vec<u32> {
 
 /// Returns the ids of all processes whose command line contains `pattern`.
 #[cfg(not(target_os = "linux"))]
-pub fn with_word(pattern: &str) -> Vec<u32> {
+pub fn pids_matching(pattern: &str) -> Vec<u32> {
     let listed =
         Command::new("ps").args(["-A", "-ww", "-o", "pid=", "-o", "args="]).output().expect("the command should run");
     let pid = |line: &str| line.split_whitespace().next()?.parse().ok();
