@@ -7,6 +7,8 @@ pub(crate) mod authority;
 pub(crate) mod board;
 #[path = "../tests/it/support/consoles.rs"]
 pub(crate) mod consoles;
+#[path = "../tests/it/support/golden.rs"]
+pub(crate) mod golden;
 #[path = "../tests/it/support/headless.rs"]
 pub(crate) mod headless;
 #[path = "../tests/it/support/mutants.rs"]

@@ -7,6 +7,5 @@ mod docs;
 mod engines;
 mod processes;
 mod pure;
-mod simulated;
 mod support;
 mod threads;

@@ -1,7 +1,4 @@
-//! `raft-tui export`: a recording in forms that can be handed on.
-//!
-//! Kept true: the recording stays as it is.
-//! Not here: the forms (`cli/export/`, `tui/capture.rs`).
+//! The `raft-tui export` command, which converts a recording without modifying it.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,7 +7,7 @@ use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use serde_json::json;
 
-use super::story::Story;
+use super::story::ReplayData;
 use super::{html, markdown, script};
 use crate::cli::Exit;
 use crate::cli::replay::{moment, seek_to};
@@ -24,7 +21,7 @@ use crate::tui::theme::Depth;
 use crate::util::output;
 use crate::util::units::size;
 
-/// Shown at the end of the help.
+/// The examples shown at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui export demo.rtd --html demo.html --md report.md
   raft-tui export demo.rtd --svg crash.svg --at 12.5s --size 80x24
@@ -33,8 +30,8 @@ pub const EXAMPLE: &str = "Examples:
 The --html page is self-contained and works offline.
 Exit codes are the same as for `raft-tui replay`.";
 
-/// Milliseconds between two frames of a film.
-const FRAME_MS: u64 = 100;
+/// The interval between two frames of an asciicast.
+const FRAME_INTERVAL_MS: u64 = 100;
 
 /// The recording, and what is wanted of it.
 #[derive(Clone, Debug, Args)]
@@ -93,25 +90,26 @@ fn write(file: &Path, text: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A film in version 2 of asciinema's format.
-fn cast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16)) -> String {
+/// Renders a replay in the asciicast v2 format.
+fn asciicast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16)) -> String {
     replay.skip_startup();
     let name = replay.view().name.clone();
     let mut lines = vec![json!({ "version": 2, "width": width, "height": height, "title": name }).to_string()];
-    let frames = canvas.play(&mut replay, FRAME_MS);
+    let frames = canvas.play(&mut replay, FRAME_INTERVAL_MS);
     let seconds = |ms: u64| ms as f64 / 1_000.0;
     lines.extend(frames.iter().map(|(at_ms, text)| json!([seconds(*at_ms), "o", text]).to_string()));
     lines.join("\n") + "\n"
 }
 
-/// Writes what is wanted.
+/// Writes the recording in each requested format.
 pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let (recording, grammar) = (crate::cli::replay::open(&arguments.file)?, Grammar::default());
+    let recording = crate::cli::replay::open(&arguments.file)?;
+    let grammar = Grammar::default();
     let replay = || Replay::of_file(recording.clone(), grammar);
-    let look = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
-    let mut canvas = Canvas::new(&look, arguments.size)?;
+    let options = TuiOptions { theme: arguments.theme.clone(), depth: Some(Depth::True), ..TuiOptions::default() };
+    let mut canvas = Canvas::new(&options, arguments.size)?;
     if let Some(file) = &arguments.html {
-        let story = Story::of(recording.clone(), grammar);
+        let story = ReplayData::of(recording.clone(), grammar);
         for omission in &story.omissions {
             stdio::warn(&format!("the HTML page shows only {omission}; use `raft-tui replay` to see everything"));
         }
@@ -126,7 +124,7 @@ pub fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::Result<E
         write(file, &svg(&canvas.draw(&replay)), out)?;
     }
     if let Some(file) = &arguments.cast {
-        write(file, &cast(&mut canvas, replay(), arguments.size), out)?;
+        write(file, &asciicast(&mut canvas, replay(), arguments.size), out)?;
     }
     if let Some(file) = &arguments.script {
         write(file, &script::script(recording.clone(), grammar), out)?;

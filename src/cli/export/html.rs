@@ -1,34 +1,28 @@
-//! A story as one page that needs nothing but itself.
-//!
-//! Kept true: the page loads nothing; text from a cluster is only text.
-//! Not here: what is in the story (`story.rs`), what the page does with it (`page.js`).
+//! Renders a recording as a self-contained, interactive HTML page.
 
-use super::story::Story;
+use super::story::ReplayData;
 use crate::drill::report::html::STYLE;
 use crate::util::text::{escape_markup, safe};
 
 const PAGE: &str = include_str!("page.html");
-const OWN_STYLE: &str = include_str!("page.css");
+const REPLAY_STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
-/// The page.
-///
-/// # Errors
-///
-/// If the story cannot be written as JSON, which is a defect.
-pub fn page(story: &Story) -> Result<String, serde_json::Error> {
-    // Within a script a `<` could end it.
+/// Renders the page, escaping all text from the cluster.
+pub fn page(story: &ReplayData) -> Result<String, serde_json::Error> {
+    // Escape `<` so that the data cannot close its script element.
     let data = serde_json::to_string(story)?.replace('<', "\\u003c");
     let name = escape_markup(&safe(&story.name));
     let parts =
-        [("NAME", name.as_str()), ("STYLE", STYLE), ("OWN_STYLE", OWN_STYLE), ("STORY", &data), ("SCRIPT", SCRIPT)];
-    // What was put in is not looked at again.
-    let (mut page, mut rest) = (String::new(), PAGE);
+        [("NAME", name.as_str()), ("STYLE", STYLE), ("OWN_STYLE", REPLAY_STYLE), ("STORY", &data), ("SCRIPT", SCRIPT)];
+    // Substitute in a single pass, so that placeholders in the inserted text are not expanded.
+    let mut page = String::new();
+    let mut rest = PAGE;
     while let Some((before, after)) = rest.split_once("{{") {
-        let (wanted, behind) = after.split_once("}}").unwrap_or((after, ""));
+        let (placeholder, tail) = after.split_once("}}").unwrap_or((after, ""));
         page += before;
-        page += parts.iter().find(|(name, _)| *name == wanted).map_or("", |(_, text)| text);
-        rest = behind;
+        page += parts.iter().find(|(name, _)| *name == placeholder).map_or("", |(_, text)| text);
+        rest = tail;
     }
     Ok(page + rest)
 }

@@ -1,10 +1,8 @@
-//! What somebody did in a recording, as a script that does it again: `raft-tui --plain < FILE`.
+//! Converts the operations in a recording to a script for `raft-tui --plain`.
 //!
-//! Another run has other leaders and other times. So where something was done to the leader, the script says `leader`, and where
-//! there was one, it waits for one; the times of the recording stand beside the lines.
-//!
-//! Kept true: each line is one that the program reads; what was refused, or not understood, is a comment.
-//! Not here: the grammar (`model/grammar/`).
+//! Leaders and timing differ between runs, so the script refers to the leader by role and waits for
+//! a leader wherever the recording had one. Timestamps, refused operations and unparsable lines
+//! become comments.
 
 use std::fmt::Write as _;
 
@@ -16,14 +14,14 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::units::clock;
 
-/// The line that was typed, from an answer: `$ crash n3: n3 crashed`.
-fn asked(answer: &str, grammar: Grammar) -> Option<&str> {
+/// Extracts the command from an event line such as `$ crash n3: n3 crashed`.
+fn extract_command(answer: &str, grammar: Grammar) -> Option<&str> {
     let line = answer.strip_prefix("$ ")?;
     line.match_indices(": ").filter_map(|(end, _)| line.get(..end)).find(|line| grammar.parse(line).is_ok())
 }
 
-/// The same for whichever node leads, if it was about the leader.
-fn for_leader(line: &str, view: &ClusterView, grammar: Grammar) -> String {
+/// Rewrites a command so that it does not depend on which node is the leader.
+fn generalize(line: &str, view: &ClusterView, grammar: Grammar) -> String {
     let Ok(mut operation) = grammar.parse(line) else { return line.to_owned() };
     match &mut operation {
         Operation::Crash(node)
@@ -37,7 +35,7 @@ fn for_leader(line: &str, view: &ClusterView, grammar: Grammar) -> String {
         {
             *node = Target::Leader;
         }
-        // The node that was hit as the leader has another id in the next run.
+        // The stopped node may have a different id in the next run, so target all nodes.
         Operation::Restart(node) | Operation::Unpause(node)
             if view.nodes.iter().filter(|node| !node.is_running()).count() == 1 =>
         {
@@ -48,7 +46,7 @@ fn for_leader(line: &str, view: &ClusterView, grammar: Grammar) -> String {
     grammar.print(&operation)
 }
 
-/// The script.
+/// Renders the script.
 #[must_use]
 pub fn script(recording: Recording, grammar: Grammar) -> String {
     let mut replay = Replay::of_file(recording, grammar);
@@ -57,23 +55,23 @@ pub fn script(recording: Recording, grammar: Grammar) -> String {
     let mut script = format!("# raft-tui --nodes {nodes} --plain < THIS FILE\n");
     let mut is_stopped = false;
     for line in lines {
-        // The cluster as it was when this was asked.
+        // Seek to just before the command ran.
         replay.seek(Seek::At(line.at_us.saturating_sub(1)));
         let view = replay.view();
         let at = clock(line.at_us);
         // Writing to a string cannot fail.
-        let _ = match asked(&line.text, grammar).filter(|_| line.tone != Tone::Bad) {
-            Some(asked) => {
+        let _ = match extract_command(&line.text, grammar).filter(|_| line.tone != Tone::Bad) {
+            Some(command) => {
                 // Waiting is refused while the clock is stopped.
                 if view.leader().is_some() && !is_stopped {
                     script.push_str("wait leader\n");
                 }
-                is_stopped = match grammar.parse(asked) {
+                is_stopped = match grammar.parse(command) {
                     Ok(Operation::Stop | Operation::Simulation(SimulationOperation::Step)) => true,
                     Ok(Operation::Resume) => false,
                     _ => is_stopped,
                 };
-                writeln!(script, "# {at}\n{}", for_leader(asked, &view, grammar))
+                writeln!(script, "# {at}\n{}", generalize(command, &view, grammar))
             }
             None => writeln!(script, "# {at} {}", line.text),
         };

@@ -1,9 +1,7 @@
-//! A recording as data for a page: what changed, when, and in which words.
+//! Converts a recording to the JSON data behind the HTML replay.
 //!
-//! Times are real milliseconds since the recording began; where it says `us`, they are microseconds of cluster time.
-//!
-//! Kept true: at each moment the story says what `raft-tui replay --at` says, as long as no moments had to be left out.
-//! Not here: the page (`html.rs`).
+//! Times in milliseconds are real time since the recording started. Times in microseconds are
+//! cluster time. Unless views had to be dropped, the data matches `raft-tui replay --at`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,108 +17,111 @@ use crate::tui::flights::meaning;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 
-/// The most moments of a story: ten minutes of a busy cluster. Of longer recordings it has every second one, or fewer.
+/// The maximum number of views exported, which covers ten minutes of a busy cluster. Longer
+/// recordings are sampled evenly.
 pub const MOMENTS_MAX: usize = 6_000;
 
-/// The most messages. Beyond that, heartbeats and their answers are left out, then the oldest.
+/// The maximum number of messages exported. Heartbeats and append replies are dropped first, and
+/// then the oldest messages.
 pub const MESSAGES_MAX: usize = 10_000;
-/// The most events. Beyond that, the oldest are left out unless they are milestones.
+/// The number of recent events exported. Older events are dropped unless they are milestones.
 pub const EVENTS_MAX: usize = 20_000;
 
-/// The number of newest entries that the page shows of each log.
-const ENTRIES: u64 = 8;
+/// The number of recent entries shown for each log.
+const VISIBLE_ENTRIES: u64 = 8;
 
-/// The cluster from a moment on.
+/// The state of the cluster at one point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ClusterMoment {
-    /// Place of the sentence that says how it is.
+pub struct ClusterFrame {
+    /// The index of the cluster summary in the string table.
     headline: usize,
     leader: Option<String>,
-    /// Links on which nothing passes: from, to.
+    /// The cut links, as (from, to).
     cut: Vec<(String, String)>,
-    /// Places of the faults in force.
+    /// The indexes of the active faults in the string table.
     faults: Vec<usize>,
-    /// The indexes of the entries that are shown, and for each node the place of its cells, which are separated by tabs.
+    /// The log indexes shown, and the string table index of each node's tab-separated log cells.
     logs: (Vec<u64>, Vec<usize>),
 }
 
-/// A node from a moment on: whether it takes part, its role, term, last entry, commit index and applied index.
-type NodeMoment = (&'static str, Option<&'static str>, Option<u64>, Option<u64>, Option<u64>, Option<u64>);
+/// A node's presence, role, term, last log index, commit index and applied index.
+type NodeFrame = (&'static str, Option<&'static str>, Option<u64>, Option<u64>, Option<u64>, Option<u64>);
 
-/// A node, and when it changed. `None`: it was no member.
+/// The state changes of a node. The state is `None` while the node is not a member.
 #[derive(Clone, Debug, Serialize)]
-struct NodeStory {
+struct NodeHistory {
     id: String,
-    changes: Vec<(u64, Option<NodeMoment>)>,
+    changes: Vec<(u64, Option<NodeFrame>)>,
 }
 
-/// Something that happened.
 #[derive(Clone, Debug, Serialize)]
-struct StoryEvent {
+struct ReplayEvent {
     us: u64,
     text: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
-    /// `good`, `bad`, `warn`, or nothing.
+    /// The style of the event: `good`, `bad`, `warn` or empty.
     #[serde(skip_serializing_if = "str::is_empty")]
     tone: &'static str,
-    /// It is not a milestone.
+    /// Whether the event is routine, as opposed to a milestone.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     routine: bool,
 }
 
-/// A message: when it was sent, when it arrived (`None`: never), from, to, its kind, and the place of what it says.
-type Sent = (u64, Option<u64>, String, String, &'static str, usize);
+/// A message's send time, arrival time, sender, receiver, kind, and index in the string table. The
+/// arrival time is `None` if the message was lost.
+type MessageRow = (u64, Option<u64>, String, String, &'static str, usize);
 
-/// A recording as data.
+/// The data that the HTML replay displays.
 #[derive(Clone, Debug, Serialize)]
-pub struct Story {
+pub struct ReplayData {
     version: u32,
     pub name: String,
-    /// What the page has less of than the recording, as in "10000 of 12000 messages".
+    /// Descriptions of the data that was truncated, such as "10000 of 12000 messages".
     #[serde(skip)]
     pub omissions: Vec<String>,
     lasts_ms: u64,
-    /// The moment at which the page opens.
+    /// The initial playback position.
     opens_ms: u64,
-    /// When writes did not work: from, until (us).
+    /// The start and end of each write outage, in cluster time.
     outages: Vec<(u64, Option<u64>)>,
-    /// The time of day at the beginning: milliseconds since 1970.
+    /// The Unix time at which the recording started.
     unix_ms: Option<u64>,
-    /// Moments with the cluster time of then.
+    /// The real time and the cluster time of each exported view.
     clock: Vec<(u64, u64)>,
-    words: Vec<String>,
-    cluster: Vec<(u64, ClusterMoment)>,
-    nodes: Vec<NodeStory>,
-    events: Vec<StoryEvent>,
-    messages: Vec<Sent>,
-    /// Who led from when on (us), and in which term.
+    #[serde(rename = "words")]
+    strings: Vec<String>,
+    cluster: Vec<(u64, ClusterFrame)>,
+    nodes: Vec<NodeHistory>,
+    events: Vec<ReplayEvent>,
+    messages: Vec<MessageRow>,
+    /// The cluster time, node and term of each change of leader.
     leaders: Vec<(u64, String, u64)>,
-    /// What was in force: from, until (us), what.
+    /// The start, end and description of each fault, in cluster time.
     faults: Vec<(u64, Option<u64>, String)>,
-    /// Writes applied a second, by seconds (us).
+    /// Samples of the write rate, as (cluster time, writes per second).
     writes: Vec<(u64, f32)>,
 }
 
-/// Sentences, each kept once.
+/// A table of deduplicated strings.
 #[derive(Default)]
-struct Words {
-    places: BTreeMap<String, usize>,
+struct StringTable {
+    indexes: BTreeMap<String, usize>,
     all: Vec<String>,
 }
 
-impl Words {
-    fn place(&mut self, text: String) -> usize {
-        if let Some(place) = self.places.get(&text) {
-            return *place;
+impl StringTable {
+    fn intern(&mut self, text: String) -> usize {
+        if let Some(index) = self.indexes.get(&text) {
+            return *index;
         }
         self.all.push(text.clone());
-        self.places.insert(text, self.all.len() - 1);
+        self.indexes.insert(text, self.all.len() - 1);
         self.all.len() - 1
     }
 }
 
-fn node_moment(view: &ClusterView, node: &NodeView) -> NodeMoment {
+fn node_frame(view: &ClusterView, node: &NodeView) -> NodeFrame {
     (
         insight::presence(view, node).name(),
         node.role_name(),
@@ -131,61 +132,64 @@ fn node_moment(view: &ClusterView, node: &NodeView) -> NodeMoment {
     )
 }
 
-/// The newest entries, after the first conflict if that is older.
-fn log_rows(view: &ClusterView, words: &mut Words) -> (Vec<u64>, Vec<usize>) {
+/// Returns the log indexes to show and each node's row. These cover the newest entries, plus the
+/// first conflicting entry if it is older.
+fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usize>) {
     let end = view.nodes.iter().filter_map(NodeView::status).map(|status| status.last.index.0).max().unwrap_or(0);
-    let first = end.saturating_sub(ENTRIES) + 1;
-    let conflict = logs::standouts(view).into_iter().find(|one| one.is_conflict && one.from < first);
-    let indexes: Vec<_> = conflict.map(|one| one.from).into_iter().chain(first..=end).collect();
-    let (leader, shows_values) = (view.leader(), logs::shows_values(view));
+    let first = end.saturating_sub(VISIBLE_ENTRIES) + 1;
+    let conflict = logs::standouts(view).into_iter().find(|item| item.is_conflict && item.from < first);
+    let indexes: Vec<_> = conflict.map(|item| item.from).into_iter().chain(first..=end).collect();
+    let leader = view.leader();
+    let shows_values = logs::shows_values(view);
     let row = |node| {
         let cell =
             |index| logs::cell(node, leader, index).marked(logs::label(view, node, index).filter(|_| shows_values));
-        words.place(indexes.iter().map(|index| cell(Index(*index)).unwrap_or_default()).collect::<Vec<_>>().join("\t"))
+        strings
+            .intern(indexes.iter().map(|index| cell(Index(*index)).unwrap_or_default()).collect::<Vec<_>>().join("\t"))
     };
     let rows = view.nodes.iter().map(row).collect();
     (indexes, rows)
 }
 
-fn cluster_moment(view: &ClusterView, words: &mut Words) -> ClusterMoment {
+fn cluster_frame(view: &ClusterView, strings: &mut StringTable) -> ClusterFrame {
     let ids = || view.nodes.iter().map(|node| node.id);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
     let cut = pairs.filter(|(from, to)| from != to && view.is_cut(*from, *to));
-    ClusterMoment {
-        headline: words.place(insight::summary(&insight::as_running(view))),
-        logs: log_rows(view, words),
+    ClusterFrame {
+        headline: strings.intern(insight::summary(&insight::as_running(view))),
+        logs: log_rows(view, strings),
         leader: view.leader().map(|leader| leader.id.to_string()),
         cut: cut.map(|(from, to)| (from.to_string(), to.to_string())).collect(),
-        faults: view.faults.iter().map(|fault| words.place(fault.text.clone())).collect(),
+        faults: view.faults.iter().map(|fault| strings.intern(fault.text.clone())).collect(),
     }
 }
 
-/// Adds what is so from `at_ms` on, if that is new.
-fn change<T: PartialEq>(changes: &mut Vec<(u64, T)>, at_ms: u64, now: T) {
+/// Appends a state to `changes` if it differs from the previous state.
+fn push_if_changed<T: PartialEq>(changes: &mut Vec<(u64, T)>, at_ms: u64, now: T) {
     if changes.last().is_none_or(|(_, before)| *before != now) {
         changes.push((at_ms, now));
     }
 }
 
-/// When a recording has a view, in real milliseconds.
-fn moments(recording: &Recording) -> Vec<u64> {
+/// Returns the time of each view in the recording, in real milliseconds.
+fn view_times(recording: &Recording) -> Vec<u64> {
     let records = recording.blocks.iter().flat_map(|block| block.records().unwrap_or_default());
-    let mut moments: Vec<u64> =
-        records.filter(|one| matches!(one.record, Record::View(_))).map(|one| one.at_ms).collect();
-    moments.dedup();
-    moments
+    let mut times: Vec<u64> =
+        records.filter(|item| matches!(item.record, Record::View(_))).map(|item| item.at_ms).collect();
+    times.dedup();
+    times
 }
 
-/// When, from, to, and of what kind; and when it arrives, and what it says.
+/// Maps a message's send time, sender, receiver and kind to its arrival time and description.
 type SentMessages = BTreeMap<(u64, NodeId, NodeId, MessageKind), (Option<u64>, String)>;
 
-fn messages(sent: SentMessages, words: &mut Words) -> Vec<Sent> {
+fn messages(sent: SentMessages, strings: &mut StringTable) -> Vec<MessageRow> {
     let is_routine = |kind: MessageKind| matches!(kind, MessageKind::Heartbeat | MessageKind::AppendEntriesReply);
-    let is_too_much = sent.len() > MESSAGES_MAX;
-    let kept = sent.into_iter().filter(|((.., kind), _)| !is_too_much || !is_routine(*kind));
-    let mut all: Vec<Sent> = kept
-        .map(|((us, from, to, kind), (due_us, says))| {
-            (us, due_us, from.to_string(), to.to_string(), kind.name(), words.place(says))
+    let is_over_limit = sent.len() > MESSAGES_MAX;
+    let kept = sent.into_iter().filter(|((.., kind), _)| !is_over_limit || !is_routine(*kind));
+    let mut all: Vec<MessageRow> = kept
+        .map(|((us, from, to, kind), (due_us, description))| {
+            (us, due_us, from.to_string(), to.to_string(), kind.name(), strings.intern(description))
         })
         .collect();
     let too_many = all.len().saturating_sub(MESSAGES_MAX);
@@ -193,10 +197,10 @@ fn messages(sent: SentMessages, words: &mut Words) -> Vec<Sent> {
     all
 }
 
-/// Describes how many of the moments, events and messages are shown, where those are not all.
+/// Describes which of the views, events and messages were truncated, given (shown, total) counts.
 fn omissions(counts: [(usize, usize); 3]) -> Vec<String> {
     let named = counts.into_iter().zip(["moments", "events", "messages"]).filter(|((shown, all), _)| shown < all);
-    named.map(|((shown, all), what)| format!("{shown} of {all} {what}")).collect()
+    named.map(|((shown, all), noun)| format!("{shown} of {all} {noun}")).collect()
 }
 
 const fn tone(tone: Tone) -> &'static str {
@@ -208,27 +212,29 @@ const fn tone(tone: Tone) -> &'static str {
     }
 }
 
-impl Story {
-    /// The story of a recording.
+impl ReplayData {
     #[must_use]
     pub fn of(recording: Recording, grammar: Grammar) -> Self {
-        let moments = moments(&recording);
+        let times = view_times(&recording);
         let mut replay = Replay::of_file(recording, grammar);
         let first_ms = replay.position().first_ms;
         replay.skip_startup();
         let opens_ms = replay.position().at_ms - first_ms;
-        let (mut words, mut clock, mut cluster) = (Words::default(), Vec::new(), Vec::new());
-        let mut nodes: BTreeMap<NodeId, Vec<(u64, Option<NodeMoment>)>> = BTreeMap::new();
+        let mut strings = StringTable::default();
+        let mut clock = Vec::new();
+        let mut cluster = Vec::new();
+        let mut nodes: BTreeMap<NodeId, Vec<(u64, Option<NodeFrame>)>> = BTreeMap::new();
         let mut sent = SentMessages::new();
-        for &at_ms in moments.iter().step_by(moments.len().div_ceil(MOMENTS_MAX).max(1)) {
+        for &at_ms in times.iter().step_by(times.len().div_ceil(MOMENTS_MAX).max(1)) {
             replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
-            let (view, at_ms) = (replay.view(), at_ms - first_ms);
+            let view = replay.view();
+            let at_ms = at_ms - first_ms;
             clock.push((at_ms, view.now_us));
-            change(&mut cluster, at_ms, cluster_moment(&view, &mut words));
+            push_if_changed(&mut cluster, at_ms, cluster_frame(&view, &mut strings));
             let known: BTreeSet<_> = nodes.keys().copied().chain(view.nodes.iter().map(|node| node.id)).collect();
             for id in known {
-                let now = view.node(id).map(|node| node_moment(&view, node));
-                change(nodes.entry(id).or_default(), at_ms, now);
+                let now = view.node(id).map(|node| node_frame(&view, node));
+                push_if_changed(nodes.entry(id).or_default(), at_ms, now);
             }
             for node in &view.nodes {
                 for message in &node.sent {
@@ -239,41 +245,44 @@ impl Story {
         }
         replay.seek(Seek::Last);
         let last = replay.view();
-        let happened = replay.events().lines.iter().filter(|line| !line.earlier).map(|line| StoryEvent {
+        let events = replay.events().lines.iter().filter(|line| !line.earlier).map(|line| ReplayEvent {
             us: line.at_us,
             text: line.milestone.as_ref().unwrap_or(&line.text).clone(),
             cause: line.cause.clone(),
             tone: tone(line.tone),
             routine: line.milestone.is_none(),
         });
-        let (all_events, all_messages) = (happened.clone().count(), sent.len());
-        let kept = happened.enumerate().filter(|(place, event)| !event.routine || place + EVENTS_MAX >= all_events);
-        let (mut events, messages): (Vec<_>, _) = (kept.map(|(_, event)| event).collect(), messages(sent, &mut words));
+        let all_events = events.clone().count();
+        let all_messages = sent.len();
+        let kept = events.enumerate().filter(|(index, event)| !event.routine || index + EVENTS_MAX >= all_events);
+        let mut events: Vec<_> = kept.map(|(_, event)| event).collect();
+        let messages = messages(sent, &mut strings);
         events.sort_by_key(|event| event.us);
         let past = &last.past;
-        let (leaders, faults) = (past.leaders.iter(), past.faults.iter());
+        let leaders = past.leaders.iter();
+        let faults = past.faults.iter();
         let began_us = clock.first().map_or(0, |(_, us)| *us);
         Self {
             version: 1,
             omissions: omissions([
-                (clock.len(), moments.len()),
+                (clock.len(), times.len()),
                 (events.len(), all_events),
                 (messages.len(), all_messages),
             ]),
             opens_ms,
-            outages: past.interruptions.iter().map(|one| (one.began_us, one.ended_us)).collect(),
+            outages: past.interruptions.iter().map(|item| (item.began_us, item.ended_us)).collect(),
             name: last.name.clone(),
             lasts_ms: replay.position().last_ms - first_ms,
             unix_ms: last.unix_us_at(began_us).map(|us| us / 1_000),
             events,
             messages,
-            leaders: leaders.map(|one| (one.since_us, one.leader.to_string(), one.term.0)).collect(),
-            faults: faults.map(|one| (one.began_us, one.ended_us, one.text.clone())).collect(),
-            writes: past.moments.iter().filter_map(|one| Some((one.at_us, one.per_second?))).collect(),
-            nodes: nodes.into_iter().map(|(id, changes)| NodeStory { id: id.to_string(), changes }).collect(),
+            leaders: leaders.map(|item| (item.since_us, item.leader.to_string(), item.term.0)).collect(),
+            faults: faults.map(|item| (item.began_us, item.ended_us, item.text.clone())).collect(),
+            writes: past.moments.iter().filter_map(|item| Some((item.at_us, item.per_second?))).collect(),
+            nodes: nodes.into_iter().map(|(id, changes)| NodeHistory { id: id.to_string(), changes }).collect(),
             clock,
             cluster,
-            words: words.all,
+            strings: strings.all,
         }
     }
 }

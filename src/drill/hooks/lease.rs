@@ -1,6 +1,7 @@
-//! Runs a hook as a lease, and keeps the journal from which its fault can be undone after a crash of the console.
+//! Runs a hook, and journals its fault so that it can be undone after the console crashes.
 //!
-//! A hook has a process group of its own and is not killed with the console: the end of its input makes it undo the fault.
+//! A hook runs in its own process group and survives the console. It undoes its fault when its
+//! standard input closes.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -18,25 +19,25 @@ use crate::util::durable::{self, NewFile};
 use crate::util::input;
 use crate::util::text::{clip, sanitize};
 
-/// How long a hook may take to make its fault, and to undo it.
-const HOOK_WITHIN: Duration = Duration::from_secs(30);
-/// How long a hook gets to undo its fault by itself before `undo` runs too.
-const RELEASE_WITHIN: Duration = Duration::from_secs(3);
+/// The time limit for a hook to inject its fault, and again to undo it.
+const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that a hook has to exit before its `undo` command is run anyway.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How much a hook may print before `ready`.
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
-/// A fault that the journal records.
+/// A hook's fault that is recorded in the journal until it is undone.
 #[derive(Debug)]
 pub struct HookLease {
     pub call: HookCall,
     journal: PathBuf,
-    /// Shows other consoles that this one is still responsible.
+    /// A file lock that tells other consoles that the fault still has an owner.
     _lock: File,
     child: Option<Child>,
 }
 
 impl HookLease {
-    /// The fault that an earlier console has not undone, if any.
+    /// Returns the fault that an earlier console failed to undo, if any.
     pub fn left_over(journal: &Path) -> Result<Option<Self>, String> {
         let unreadable = |error: &dyn std::error::Error| format!("cannot read {}: {error}", journal.display());
         let file = match File::open(journal) {
@@ -51,7 +52,7 @@ impl HookLease {
         Ok(Some(Self { call, journal: journal.to_owned(), _lock: file, child: None }))
     }
 
-    /// Writes a fault to the journal, without making it yet.
+    /// Writes a fault to the journal without injecting it.
     pub(in crate::drill) fn record(call: &HookCall, journal: &Path) -> Result<Self, String> {
         let write = || {
             durable::create_dir_all(durable::parent(journal))?;
@@ -64,7 +65,7 @@ impl HookLease {
         Self::left_over(journal)?.ok_or_else(|| format!("{} was removed", journal.display()))
     }
 
-    /// Errors go to a file, which unlike a pipe stays writable when the console is gone.
+    /// Spawns a command. Its stderr goes to a file, because a pipe would break if the console died.
     fn spawn(&self, arguments: &[String], stdio: fn() -> Stdio) -> Result<Child, String> {
         let (program, rest) = arguments.split_first().ok_or("the command is empty")?;
         let log = File::options().create(true).append(true).open(self.journal.with_extension("log"));
@@ -74,14 +75,14 @@ impl HookLease {
         spawned.map_err(|error| format!("cannot start `{}`: {error}", print(arguments)))
     }
 
-    fn failure(&self, arguments: &[String], what: &str) -> String {
+    fn failure(&self, arguments: &[String], problem: &str) -> String {
         let log = fs::read(self.journal.with_extension("log")).unwrap_or_default();
         let last = log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
         let last = last.map(|line| format!(": {}", clip(&sanitize(line), 200))).unwrap_or_default();
-        format!("`{}` {what}{last}", print(arguments))
+        format!("`{}` {problem}{last}", print(arguments))
     }
 
-    /// Starts the hook, and waits until it reports its fault.
+    /// Starts the hook and waits until it prints `ready`.
     pub(in crate::drill) async fn start(&mut self) -> Result<(), String> {
         let child = self.spawn(&self.call.run, Stdio::piped)?;
         let output = self.child.insert(child).stdout.as_mut().expect("the output is piped");
@@ -90,30 +91,31 @@ impl HookLease {
             while lines.next_segment().await.ok()??.trim_ascii() != b"ready" {}
             Some(())
         };
-        let what = match timeout(HOOK_WITHIN, ready).await {
+        let problem = match timeout(HOOK_TIMEOUT, ready).await {
             Ok(Some(())) => return Ok(()),
             Ok(None) => "exited without printing `ready`".to_owned(),
-            Err(_) => format!("did not print `ready` within {} s", HOOK_WITHIN.as_secs()),
+            Err(_) => format!("did not print `ready` within {} s", HOOK_TIMEOUT.as_secs()),
         };
-        Err(self.failure(&self.call.run, &what))
+        Err(self.failure(&self.call.run, &problem))
     }
 
     /// Ends the lease and runs `undo`. The journal keeps the fault unless that succeeds.
     pub async fn undo(mut self) -> Result<(), String> {
         // `wait` closes the hook's input.
         if let Some(mut hook) = self.child.take()
-            && timeout(RELEASE_WITHIN, hook.wait()).await.is_err()
+            && timeout(RELEASE_TIMEOUT, hook.wait()).await.is_err()
         {
-            // The fault must not wait for a hook that hangs. The second `undo` below decides, since the hook may still act.
+            // The hook hangs, so undo the fault now. The hook may still act until it exits, so
+            // `undo` runs again below and only that result counts.
             let _ = self.run_undo().await;
-            finish(hook).await;
+            wait_or_kill(hook).await;
         }
         self.run_undo().await?;
         fs::remove_file(&self.journal).map_err(|error| format!("cannot remove {}: {error}", self.journal.display()))
     }
 
     async fn run_undo(&self) -> Result<(), String> {
-        if finish(self.spawn(&self.call.undo, Stdio::null)?).await {
+        if wait_or_kill(self.spawn(&self.call.undo, Stdio::null)?).await {
             Ok(())
         } else {
             Err(self.failure(&self.call.undo, "failed"))
@@ -121,11 +123,11 @@ impl HookLease {
     }
 }
 
-/// Whether a command succeeds in time. If it takes longer, it is killed with all that it started.
-async fn finish(mut child: Child) -> bool {
-    let status = timeout(HOOK_WITHIN, child.wait()).await;
+/// Waits for a command and returns whether it succeeded. Kills its process group on timeout.
+async fn wait_or_kill(mut child: Child) -> bool {
+    let status = timeout(HOOK_TIMEOUT, child.wait()).await;
     if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-        // It may have ended just now.
+        // The kill fails harmlessly if the process has just exited.
         let _ = kill_process_group(group, Signal::KILL);
     }
     matches!(status, Ok(Ok(status)) if status.success())

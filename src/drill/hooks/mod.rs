@@ -1,6 +1,7 @@
-//! Faults on a running cluster, made by commands from the user's context file (`docs/guide/hooks.md`).
+//! Injects faults with commands from the user's context file. See `docs/guide/hooks.md`.
 //!
-//! A member's name only selects a table of that file. No text from a server or a drill file becomes part of a command.
+//! A member's name only selects a table in that file. No text from a server or a drill file becomes
+//! part of a command.
 
 pub mod lease;
 
@@ -13,7 +14,7 @@ use crate::model::{LinkRule, Links, Operation, Target, grammar};
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 
-/// How much longer than its step a hook's own timer runs, in seconds.
+/// The margin added to a step's duration to get the hook's own timeout.
 const GRACE_SECONDS: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,13 +26,14 @@ pub enum HookKind {
     Cut,
 }
 
-/// Two commands, each a program with its arguments.
+/// The commands that inject and undo one kind of fault, each as a program and its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hook {
-    /// Makes the fault, prints `ready`, and undoes it when its input ends or its time is up.
+    /// The command that injects the fault and prints `ready`. It must undo the fault when its
+    /// standard input closes or its timeout expires.
     pub run: Vec<String>,
-    /// Undoes the fault. It must be safe to repeat.
+    /// The command that undoes the fault. It must be idempotent.
     pub undo: Vec<String>,
 }
 
@@ -54,7 +56,7 @@ pub struct HookCall {
     pub undo: Vec<String>,
 }
 
-/// The kind of hook that makes a fault, its member, and the other end of a cut.
+/// Returns the hook kind for `operation`, the target member, and the peer if a link is cut.
 fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)> {
     match *operation {
         Operation::Crash(Target::Node(node)) => Some((HookKind::Crash, node, None)),
@@ -68,16 +70,17 @@ fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)>
     }
 }
 
-/// A command on one line, for people.
+/// Formats a command on one line for display.
 #[must_use]
 pub fn print(arguments: &[String]) -> String {
     let word = |word: &String| if word.is_empty() || word.contains(' ') { format!("{word:?}") } else { word.clone() };
     sanitize_str(&arguments.iter().map(word).collect::<Vec<_>>().join(" "))
 }
 
-/// Replaces each `{name}`. Other braces, as in JSON or `${HOME}`, stay.
+/// Replaces each `{name}` placeholder. Other braces, as in JSON or `${HOME}`, are kept.
 fn fill(argument: &str, value: &dyn Fn(&str) -> Result<String, String>) -> Result<String, String> {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    let is_name =
+        |name: &str| !name.is_empty() && name.chars().fill_all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
     let mut parts = argument.split('{');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -96,7 +99,7 @@ impl Hooks {
         classify(operation).is_some_and(|(kind, ..)| self.commands.contains_key(&kind))
     }
 
-    /// The commands for a fault that lasts `ttl_us`; `None` if no hook makes it.
+    /// Returns the commands for a fault that lasts `ttl_us`, or `None` if no hook covers it.
     pub fn call(&self, operation: &Operation, ttl_us: u64) -> Result<Option<HookCall>, String> {
         let Some((kind, node, peer)) = classify(operation) else { return Ok(None) };
         let Some(hook) = self.commands.get(&kind) else { return Ok(None) };
@@ -109,9 +112,10 @@ impl Hooks {
                 .get_key_value(&node.to_string())
                 .ok_or_else(|| format!("the context does not list {node}: add it to `members`"))
         };
-        let (own, peer) = (member(node)?, peer.map(member).transpose()?);
+        let target = member(node)?;
+        let peer = peer.map(member).transpose()?;
         let value = |placeholder: &str| {
-            let (key, (name, values)) = placeholder.strip_prefix("peer.").zip(peer).unwrap_or((placeholder, own));
+            let (key, (name, values)) = placeholder.strip_prefix("peer.").zip(peer).unwrap_or((placeholder, target));
             match (key, values.get(key)) {
                 ("seconds", _) => Ok((ttl_us.div_ceil(1_000_000) + GRACE_SECONDS).to_string()),
                 (_, Some(value)) => Ok(value.clone()),
@@ -121,8 +125,8 @@ impl Hooks {
                 }
             }
         };
-        let all =
+        let fill_all =
             |arguments: &[String]| arguments.iter().map(|argument| fill(argument, &value)).collect::<Result<_, _>>();
-        Ok(Some(HookCall { run: all(&hook.run)?, undo: all(&hook.undo)?, fault }))
+        Ok(Some(HookCall { run: fill_all(&hook.run)?, undo: fill_all(&hook.undo)?, fault }))
     }
 }

@@ -1,18 +1,16 @@
-//! The course of a drill as a picture: faults, leaders and terms, writes and latencies over time. PURE.
+//! Draws a drill's faults, leaders, throughput and latency over time as an SVG chart.
 //!
-//! Times are shares of the width and texts keep their size, so the same picture fits a phone and a wide screen.
-//!
-//! Kept true: text from a cluster or a file is only text; the size is bounded by what a report holds.
-//! Not here: colours (`page.css`), the page around it (`html.rs`).
+//! Horizontal positions are percentages and text has a fixed size, so the chart fits any screen
+//! width. All text from a cluster or a file is escaped. The colors are defined in `page.css`.
 
 use std::fmt::Write as _;
 
 use super::DrillReport;
-use crate::drill::ledger::{LoadCurve, LoadSlot};
+use crate::drill::verify::ledger::{LoadCurve, LoadSlot};
 use crate::util::text::{escape_markup, safe};
 use crate::util::units::duration;
 
-/// Heights of the rows, in pixels, from the top.
+/// The vertical position of the faults row, in pixels from the top.
 const FAULTS_Y: u32 = 16;
 const LEADERS_Y: u32 = 56;
 const WRITES_Y: u32 = 108;
@@ -20,39 +18,40 @@ const LATENCY_Y: u32 = 204;
 const PLOT_HEIGHT: u32 = 60;
 const SPAN_HEIGHT: u32 = 24;
 
-/// A text needs so much of the width, in percent.
-const TEXT_ROOM: f64 = 5.0;
+/// The minimum width for a label, as a percentage of the chart's width.
+const MIN_LABEL_WIDTH: f64 = 5.0;
 const BOTTOM_Y: u32 = LATENCY_Y + PLOT_HEIGHT;
 const HEIGHT: u32 = BOTTOM_Y + 24;
 
-/// Seconds between two marks of the time axis.
-const MARKS_S: [u64; 9] = [1, 2, 5, 10, 20, 30, 60, 120, 300];
+/// The tick intervals to choose from for the time axis, in seconds.
+const TICK_INTERVALS_S: [u64; 9] = [1, 2, 5, 10, 20, 30, 60, 120, 300];
 
-/// The most marks: more do not fit on a phone.
-const MARKS_MAX: u64 = 7;
+/// The maximum number of tick intervals that fit on a phone screen.
+const MAX_TICKS: u64 = 7;
 
-/// As many colours as the style sheet has.
+/// The number of leader colors in the style sheet.
 const COLORS: usize = 6;
 
-/// Latencies are drawn from here on, in microseconds.
-const LATENCY_FROM_US: u64 = 1_000;
+/// The lower end of the latency axis.
+const MIN_LATENCY_US: u64 = 1_000;
 
 struct Chart {
-    whole_us: u64,
+    duration_us: u64,
     svg: String,
 }
 
-// Writing to a string cannot fail: what `write!` gives is of no interest here.
+// The results of `write!` are ignored because writing to a `String` cannot fail.
 
 impl Chart {
-    /// Where a moment is, in percent of the width.
+    /// Converts a time to a percentage of the chart's width.
     fn x(&self, at_us: u64) -> f64 {
-        at_us.min(self.whole_us) as f64 * 100.0 / self.whole_us.max(1) as f64
+        at_us.min(self.duration_us) as f64 * 100.0 / self.duration_us.max(1) as f64
     }
 
-    /// A text that ends where its room does; all of it is shown to whoever points at it.
-    fn text_within(&mut self, from: f64, to: f64, y: u32, text: &str) {
-        let (text, width) = (escape_markup(&safe(text)), (to - from).max(0.0));
+    /// Draws a label clipped to the range `from..to`, with the full text as a tooltip.
+    fn clipped_label(&mut self, from: f64, to: f64, y: u32, text: &str) {
+        let text = escape_markup(&safe(text));
+        let width = (to - from).max(0.0);
         let _ = write!(
             self.svg,
             "<svg x=\"{from:.2}%\" y=\"{y}\" width=\"{width:.2}%\" height=\"{SPAN_HEIGHT}\"><title>{text}</title>\
@@ -68,8 +67,9 @@ impl Chart {
 
     fn faults(&mut self, report: &DrillReport) {
         self.title(FAULTS_Y, "Faults", "");
-        for (place, step) in report.steps.iter().enumerate() {
-            let (from, to) = (self.x(step.at_us), self.x(step.at_us + step.lasted_us));
+        for (index, step) in report.steps.iter().enumerate() {
+            let from = self.x(step.at_us);
+            let to = self.x(step.at_us + step.lasted_us);
             let width = to - from;
             let _ = write!(
                 self.svg,
@@ -82,21 +82,22 @@ impl Chart {
                     "<line class=\"edge\" x1=\"{x:.2}%\" x2=\"{x:.2}%\" y1=\"{FAULTS_Y}\" y2=\"{BOTTOM_Y}\"/>"
                 );
             }
-            // The text may go on where nothing follows.
-            let room = report.steps.get(place + 1).map_or(100.0, |next| self.x(next.at_us));
-            self.text_within(from, room, FAULTS_Y, &step.faults.join("; "));
+            // The label may extend to the start of the next step.
+            let label_end = report.steps.get(index + 1).map_or(100.0, |next| self.x(next.at_us));
+            self.clipped_label(from, label_end, FAULTS_Y, &step.faults.join("; "));
         }
     }
 
     fn leaders(&mut self, report: &DrillReport) {
         self.title(LEADERS_Y, "Leader and term", "");
         let mut known: Vec<&str> = Vec::new();
-        for (place, change) in report.leaders.iter().enumerate() {
-            let until_us = report.leaders.get(place + 1).map_or(self.whole_us, |next| next.at_us);
-            let (from, to) = (self.x(change.at_us), self.x(until_us));
+        for (index, change) in report.leaders.iter().enumerate() {
+            let until_us = report.leaders.get(index + 1).map_or(self.duration_us, |next| next.at_us);
+            let from = self.x(change.at_us);
+            let to = self.x(until_us);
             let (class, text) = match &change.leader {
                 Some(leader) => {
-                    let number = known.iter().position(|one| one == leader).unwrap_or(known.len());
+                    let number = known.iter().position(|name| name == leader).unwrap_or(known.len());
                     if number == known.len() {
                         known.push(leader);
                     }
@@ -110,15 +111,16 @@ impl Chart {
                 self.svg,
                 "<rect class=\"{class}\" x=\"{from:.2}%\" y=\"{LEADERS_Y}\" width=\"{width:.2}%\" height=\"{SPAN_HEIGHT}\"/>"
             );
-            if to - from >= TEXT_ROOM {
-                self.text_within(from, to, LEADERS_Y, &text);
+            if to - from >= MIN_LABEL_WIDTH {
+                self.clipped_label(from, to, LEADERS_Y, &text);
             }
         }
     }
 
-    /// Opens a plot in which a slot is one wide and 100 is the whole height. The last slot may not be over.
+    /// Opens a nested SVG that is 100 units high, with one unit of width per time slot. The last
+    /// slot may be partial.
     fn plot(&mut self, y: u32, load: &LoadCurve) {
-        let width = self.whole_us as f64 / load.every_us.max(1) as f64;
+        let width = self.duration_us as f64 / load.every_us.max(1) as f64;
         let _ = write!(
             self.svg,
             "<svg x=\"0\" y=\"{y}\" width=\"100%\" height=\"{PLOT_HEIGHT}\" viewBox=\"0 0 {width:.2} 100\" \
@@ -128,45 +130,46 @@ impl Chart {
 
     fn writes(&mut self, load: &LoadCurve) {
         let per_second = |count: u64| count * 1_000_000 / load.every_us.max(1);
-        let most = load.slots.iter().map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
-        self.title(WRITES_Y, "Writes per second (failed: red)", &format!("up to {}", per_second(most)));
+        let max = load.slots.iter().map(|slot| slot.writes.max(slot.failed)).max().unwrap_or(0).max(1);
+        self.title(WRITES_Y, "Writes per second (failed: red)", &format!("up to {}", per_second(max)));
         self.plot(WRITES_Y, load);
-        for (class, of) in
+        for (class, count) in
             [("writes", (|slot| slot.writes) as fn(&LoadSlot) -> u64), ("failed", |slot: &LoadSlot| slot.failed)]
         {
             let mut path = String::from("M0 100");
-            for (slot, place) in load.slots.iter().zip(1..) {
-                let _ = write!(path, "V{:.1}H{place}", 100.0 - of(slot) as f64 * 100.0 / most as f64);
+            for (slot, index) in load.slots.iter().zip(1..) {
+                let _ = write!(path, "V{:.1}H{index}", 100.0 - count(slot) as f64 * 100.0 / max as f64);
             }
             let _ = write!(self.svg, "<path class=\"{class}\" d=\"{path}V100Z\"/>");
         }
         self.svg.push_str("</svg>");
     }
 
-    /// Latencies on a scale on which each line is ten times the one below.
+    /// Draws the latencies on a logarithmic scale.
     fn latencies(&mut self, load: &LoadCurve) {
         self.title(LATENCY_Y - 8, "Latency, 99th percentile", "");
-        let most_us = load.slots.iter().filter_map(|slot| slot.p99_us).max().unwrap_or(0);
-        let mut lines = vec![LATENCY_FROM_US * 10];
-        while lines[lines.len() - 1] < most_us {
+        let max_us = load.slots.iter().filter_map(|slot| slot.p99_us).max().unwrap_or(0);
+        let mut lines = vec![MIN_LATENCY_US * 10];
+        while lines[lines.len() - 1] < max_us {
             lines.push(lines[lines.len() - 1] * 10);
         }
-        let tens = lines.len() as f64;
-        let share = |us: u64| (us.max(LATENCY_FROM_US) as f64 / LATENCY_FROM_US as f64).log10() / tens;
+        let decades = lines.len() as f64;
+        let share = |us: u64| (us.max(MIN_LATENCY_US) as f64 / MIN_LATENCY_US as f64).log10() / decades;
         for us in &lines {
             let y = f64::from(BOTTOM_Y) - share(*us) * f64::from(PLOT_HEIGHT);
             let _ = write!(self.svg, "<line class=\"rule\" x1=\"0\" x2=\"100%\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>");
         }
         self.plot(LATENCY_Y, load);
-        let (mut path, mut is_open) = (String::new(), false);
-        for (slot, place) in load.slots.iter().zip(0..) {
+        let mut path = String::new();
+        let mut is_open = false;
+        for (slot, index) in load.slots.iter().zip(0..) {
             let Some(us) = slot.p99_us else {
                 is_open = false;
                 continue;
             };
             let y = 100.0 - share(us) * 100.0;
-            let begin = if is_open { format!("V{y:.1}") } else { format!("M{place} {y:.1}") };
-            let _ = write!(path, "{begin}H{}", place + 1);
+            let begin = if is_open { format!("V{y:.1}") } else { format!("M{index} {y:.1}") };
+            let _ = write!(path, "{begin}H{}", index + 1);
             is_open = true;
         }
         let _ = write!(self.svg, "<path class=\"latency\" d=\"{path}\"/></svg>");
@@ -178,12 +181,12 @@ impl Chart {
     }
 
     fn axis(&mut self) {
-        let seconds = self.whole_us / 1_000_000;
-        let every_s = MARKS_S.into_iter().find(|every| seconds / every <= MARKS_MAX).unwrap_or(600);
+        let seconds = self.duration_us / 1_000_000;
+        let interval_s = TICK_INTERVALS_S.into_iter().find(|interval| seconds / interval <= MAX_TICKS).unwrap_or(600);
         let y = BOTTOM_Y + 16;
-        for at_s in (0..=seconds).step_by(every_s as usize) {
+        for at_s in (0..=seconds).step_by(interval_s as usize) {
             let x = self.x(at_s * 1_000_000);
-            // A text at the edge would be cut.
+            // A centered label would be clipped at either edge.
             let anchor = if at_s == 0 {
                 "start"
             } else if x > 95.0 {
@@ -200,7 +203,7 @@ impl Chart {
     }
 }
 
-/// The picture of a drill; nothing where it did not begin.
+/// Renders the chart, or returns an empty string if the drill never started.
 #[must_use]
 pub(super) fn svg(report: &DrillReport) -> String {
     if report.load.slots.is_empty() || report.leaders.is_empty() {
@@ -211,7 +214,7 @@ pub(super) fn svg(report: &DrillReport) -> String {
         "<svg class=\"chart\" role=\"img\" height=\"{HEIGHT}\" aria-label=\"Faults, leaders, writes and latencies during \
          the drill {name}\">"
     );
-    let mut chart = Chart { whole_us: report.took_us, svg };
+    let mut chart = Chart { duration_us: report.took_us, svg };
     chart.faults(report);
     chart.leaders(report);
     chart.writes(&report.load);

@@ -1,16 +1,13 @@
-//! Drills as `JUnit` XML, which every CI system shows: a drill is a test case. PURE.
-//!
-//! Kept true: `held` passes, `refused` is skipped, `violated`, `inconclusive` and what was not run are errors, everything else is a failure.
-//! Not here: all figures (`mod.rs`).
+//! Renders drill results as `JUnit` XML for CI systems, with one test case per drill.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::super::verdict::DrillVerdict;
+use super::verdict::DrillVerdict;
 use super::{SuiteReport, text};
 use crate::util::text::escape_markup;
 
-/// The whole document.
+/// Renders the XML document for a suite.
 #[must_use]
 pub fn document(suite: &SuiteReport) -> String {
     let count =
@@ -35,7 +32,8 @@ pub fn document(suite: &SuiteReport) -> String {
         run => format!("{} (run {run})", escape_markup(name)),
     };
     for drill in &suite.drills {
-        let (name, time) = (case(&drill.name), seconds(drill.took_us));
+        let name = case(&drill.name);
+        let time = seconds(drill.took_us);
         let _ = write!(xml, "  <testcase classname=\"drill\" name=\"{name}\" time=\"{time:.3}\"");
         let element = match drill.verdict {
             DrillVerdict::Held => {
@@ -46,7 +44,8 @@ pub fn document(suite: &SuiteReport) -> String {
             DrillVerdict::Violated | DrillVerdict::Inconclusive => "error",
             DrillVerdict::Broke | DrillVerdict::Aborted => "failure",
         };
-        let (reason, details) = (escape_markup(&drill.reason), escape_markup(&text::drill(drill)));
+        let reason = escape_markup(&drill.reason);
+        let details = escape_markup(&text::drill(drill));
         let verdict = drill.verdict.name();
         let _ = writeln!(
             xml,

@@ -1,283 +1,275 @@
-//! What came of drills, as plain data, and for people and programs. PURE.
+//! The results of drills, and their output formats.
 //!
-//! | file | for |
-//! | --- | --- |
-//! | `mod.rs` | programs: serialized as it is, it is the JSON document of `docs/reference/formats.md` |
-//! | `text.rs` | a terminal |
-//! | `markdown.rs`, `html.rs` | people who were not there; `chart.rs` draws for them |
-//! | `junit.rs` | continuous integration |
-//!
-//! Kept true: all forms tell the same; times are microseconds since the drill began.
-//! Not here: writing files (`cli/drill/`).
+//! The types in this file serialize to the JSON document in `docs/reference/formats.md`. Timestamps
+//! are microseconds since the drill started.
 
+pub mod advice;
 mod chart;
+pub(crate) mod document;
 pub mod html;
 pub mod junit;
 pub mod markdown;
 pub mod text;
+pub mod verdict;
 
 use serde::Serialize;
 
-use super::figures::Value;
-use super::file::Drill;
-use super::ledger::{ClientTotals, LoadCurve};
-use super::proof::FaultProof;
-use super::verdict::DrillVerdict;
-use super::watch::Ruled;
+use super::spec::Drill;
+use super::verify::evaluate::Value;
+use super::verify::ledger::{ClientTotals, LoadCurve};
+use super::verify::proof::FaultProof;
+use super::verify::watch::{ConditionResult, Ruling};
 use crate::insight::report::VERSION;
+use verdict::DrillVerdict;
 
-/// One drill or several.
+/// The results of one or more drills.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SuiteReport {
-    /// Of all documents.
+    /// The version of the JSON format.
     pub version: u32,
-    /// The program's version.
+    /// The version of raft-tui.
     pub program: &'static str,
-    /// The suite, or the drill where there was only one.
+    /// The name of the suite, or of the drill if it ran alone.
     pub name: String,
-    /// The worst of all.
+    /// The worst verdict of any drill.
     pub verdict: DrillVerdict,
-    /// The severities of those that held, added up …
+    /// The sum of the severities of the drills that held.
     pub score: u64,
-    /// … of all that had a result.
+    /// The sum of the severities of the drills that had a result.
     pub score_max: u64,
-    /// What runs it again.
+    /// The command line that repeats this run.
     pub command: String,
-    /// All drills, in their order.
     pub drills: Vec<DrillReport>,
-    /// The names of those that were not run any more.
+    /// The names of the drills that were skipped because the suite ended early.
     pub not_run: Vec<String>,
 }
 
-/// One drill.
+/// The results of one drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DrillReport {
-    /// Its name.
     pub name: String,
-    /// What it came to.
     pub verdict: DrillVerdict,
-    /// Why, in one sentence.
+    /// The reason for the verdict, in one sentence.
     pub reason: String,
-    /// What was expected.
     pub hypothesis: String,
-    /// The question behind it.
+    /// The purpose of the drill, for non-technical readers.
     pub why: Option<String>,
-    /// Who gets what is to be done.
+    /// The person or team responsible for acting on the advice.
     pub owner: Option<String>,
-    /// Its weight.
+    /// The weight of the drill in the score of a suite.
     pub severity: u64,
     /// The cluster's name.
     pub cluster: String,
-    /// Where its nodes run: `in-process`, `processes` or `attached`.
+    /// Where the nodes run: `in-process`, `processes` or `attached`.
     pub hosting: &'static str,
-    /// How many there are.
+    /// The number of nodes in the cluster.
     pub nodes: usize,
-    /// Of all random choices.
     pub seed: u64,
-    /// When it began, by this machine's clock, in UTC.
+    /// The start time in UTC, according to the console's clock.
     pub at: Option<String>,
-    /// How long it took.
     pub took_us: u64,
-    /// How it was before the first fault.
     pub baseline: Option<Baseline>,
-    /// What must hold before.
-    pub steady_before: Vec<Ruled>,
-    /// Its steps, as far as they were finished.
+    /// The results of the steady-state conditions before the first step.
+    pub steady_before: Vec<ConditionResult>,
+    /// The steps that ran, including a step that was aborted.
     pub steps: Vec<StepReport>,
-    /// What must hold afterwards.
-    pub steady_after: Vec<Ruled>,
-    /// What its clients did.
+    /// The results of the steady-state conditions after the last step.
+    pub steady_after: Vec<ConditionResult>,
     pub clients: ClientTotals,
-    /// Whether one store could have answered all of it; `null` where that was not judged.
+    /// Whether the client history is linearizable, or `None` if it was not checked.
     pub linearizable: Option<bool>,
-    /// How many forecasts came true.
     pub forecasts: ForecastScore,
-    /// How far the rules of Raft were checked meanwhile; `null` where it did not begin.
-    pub rules: Option<RulesChecked>,
-    /// What somebody said before the first step; `null` where nobody was asked.
+    /// The coverage of the Raft safety checks, or `None` if the drill never started.
+    pub rules: Option<SafetyCoverage>,
     pub guess: Option<GuessReport>,
-    /// Whether monitoring noticed; `null` where the drill does not ask for it.
+    /// The result of the alert check, if the drill has one.
     pub alert: Option<AlertReport>,
-    /// What happened.
-    pub timeline: Vec<Moment>,
-    /// Who led, from when on.
+    pub timeline: Vec<TimelineEvent>,
     pub leaders: Vec<LeaderChange>,
-    /// What clients saw over time.
     pub load: LoadCurve,
-    /// What to change.
     pub advice: Vec<Advice>,
-    /// What else is worth a word.
     pub notes: Vec<String>,
-    /// The file beside this one in which the cluster is seen at any moment of the drill; `null` where none was written.
+    /// The file name of the drill's recording, which is in the same directory as the report.
     pub recording: Option<String>,
 }
 
-/// The clients before the first fault.
+/// The clients' throughput and latency before the first fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Baseline {
-    /// Acknowledged writes a second.
     pub writes_per_second: u64,
-    /// Median latency.
     pub p50_us: Option<u64>,
-    /// 99th percentile.
     pub p99_us: Option<u64>,
 }
 
-/// One step.
+/// The results of one step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StepReport {
-    /// What it is.
+    /// A short description of the step.
     pub note: String,
-    /// The nodes that its faults are about.
+    /// The nodes that the faults targeted.
     pub targets: Vec<String>,
-    /// What it came to.
     pub verdict: DrillVerdict,
-    /// Why, in one sentence.
+    /// The reason for the verdict, in one sentence.
     pub reason: String,
-    /// Its faults, with the nodes that they hit.
+    /// The faults, with roles resolved to nodes.
     pub faults: Vec<String>,
-    /// When they were in force.
+    /// The time at which the faults were injected.
     pub at_us: u64,
-    /// How long.
+    /// The duration of the faults.
     pub lasted_us: u64,
-    /// Whether they really were.
+    /// The result of verifying the faults, or `None` if the step was aborted.
     pub proof: Option<FaultProof>,
-    /// What had to hold meanwhile.
-    pub expect: Vec<Ruled>,
-    /// What had to hold afterwards.
-    pub after: Vec<Ruled>,
-    /// The longest time without an acknowledged write, until the next step or the end of what was expected; `None` without clients.
+    /// The results of the conditions that had to hold during the faults.
+    pub expect: Vec<ConditionResult>,
+    /// The results of the conditions that had to hold after the faults.
+    pub after: Vec<ConditionResult>,
+    /// The longest time without an acknowledged write, or `None` if the drill has no clients.
     pub longest_outage_us: Option<u64>,
-    /// Its parts, where another node became leader.
+    /// The phases of the outage, if a new leader was elected.
     pub outage: Option<Outage>,
-    /// Terms that began.
+    /// The number of new terms during the step.
     pub elections: u64,
-    /// What was forecast of its faults, and what came of that; empty where the drill does not ask for it.
+    /// The forecast for each fault, unless the drill disables forecasts.
     pub forecasts: Vec<StepForecast>,
-    /// The figures that the step asks for.
-    pub figures: Vec<FigureRange>,
-    /// How the cluster was at the worst moment, as `why` says it; `null`: writes went on.
+    #[serde(rename = "figures")]
+    pub metrics: Vec<MetricRange>,
+    /// The cluster summary at the longest write stall, or `None` if writes never stalled.
     pub worst: Option<String>,
 }
 
-/// What a figure was while a fault was in force. Times are in microseconds, shares in millionths, sizes in bytes.
+/// The range of a metric during a fault, in microseconds, parts per million, bytes or a count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct FigureRange {
-    /// Its name, with the node where it is of one.
-    pub figure: String,
-    /// The lowest value.
+pub struct MetricRange {
+    /// The metric's name and subject, such as `lag n2`.
+    #[serde(rename = "figure")]
+    pub metric: String,
     pub lowest: Option<Value>,
-    /// The highest.
     pub highest: Option<Value>,
-    /// The last.
     pub last: Option<Value>,
-    /// The same for people.
+    /// The range, formatted for display.
     pub text: String,
 }
 
-/// What somebody said before the first step, and what came true of it.
+/// The user's prediction for the first step, and its results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct GuessReport {
-    /// What was asked.
     pub question: String,
-    /// What was answered.
     pub answer: String,
-    /// The parts of the answer that are conditions, as the first step showed them; nothing else can be judged.
-    pub judged: Vec<Ruled>,
+    /// The results of those parts of the answer that parse as conditions.
+    pub judged: Vec<ConditionResult>,
 }
 
-/// Whether monitoring noticed the first fault.
+/// Whether monitoring detected the first fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct AlertReport {
-    /// The command that was run again and again.
+    /// The shell command that was polled.
     pub run: String,
-    /// How long it could take.
+    /// The time within which the alert had to fire.
     pub within_us: u64,
-    /// After which time it exited with an error code; `null`: it did not.
+    /// The time until the alert fired, or `None` if it never did.
     pub after_us: Option<u64>,
-    /// The first line that it wrote then.
-    pub said: Option<String>,
+    /// The first line of the command's output when the alert fired.
+    #[serde(rename = "said")]
+    pub output: Option<String>,
 }
 
-/// Another leader, or another term.
+/// A change of leader or term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LeaderChange {
     /// Microseconds since the drill began.
     pub at_us: u64,
-    /// The leader that a majority follows from then on; `null`: there is none.
+    /// The leader that a majority follows, if any.
     pub leader: Option<String>,
     /// The highest term.
     pub term: Option<u64>,
 }
 
-/// What was forecast of a fault.
+/// The forecast for a fault, compared with its actual effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StepForecast {
-    /// The fault.
     pub fault: String,
-    /// What was expected, in a sentence.
+    /// A description of the predicted effect.
     pub expected: String,
-    /// `right`, `wrong` or `undecided`.
-    pub judged: &'static str,
-    /// What came of it, in a sentence.
+    pub judged: ForecastResult,
+    /// A description of the actual effect.
     pub came: String,
+}
+
+/// Whether a forecast came true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ForecastResult {
+    Right,
+    Wrong,
+    Undecided,
+}
+
+impl ForecastResult {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Right => "right",
+            Self::Wrong => "wrong",
+            Self::Undecided => "undecided",
+        }
+    }
 }
 
 /// How many forecasts of a drill came true.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ForecastScore {
-    /// Those that did.
     pub right: usize,
-    /// Those that did not.
     pub wrong: usize,
-    /// Those of which nobody can say.
     pub undecided: usize,
 }
 
 impl ForecastScore {
-    /// Of these steps.
+    /// Counts the forecasts of `steps` by result.
     #[must_use]
     pub fn of(steps: &[StepReport]) -> Self {
-        let count = |word: &str| steps.iter().flat_map(|step| &step.forecasts).filter(|one| one.judged == word).count();
-        Self { right: count("right"), wrong: count("wrong"), undecided: count("undecided") }
+        let forecasts = || steps.iter().flat_map(|step| &step.forecasts);
+        let count = |result: ForecastResult| forecasts().filter(|forecast| forecast.judged == result).count();
+        Self {
+            right: count(ForecastResult::Right),
+            wrong: count(ForecastResult::Wrong),
+            undecided: count(ForecastResult::Undecided),
+        }
     }
 }
 
-/// The rules of Raft, as far as the session could check them.
+/// The coverage of the session's Raft safety checks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct RulesChecked {
-    /// How often any of them was checked while the drill ran.
+pub struct SafetyCoverage {
+    /// The number of safety checks performed during the drill.
     pub checks: u64,
-    /// Members whose reports were judged at the end …
+    /// The number of members that the checks covered at the end of the drill.
     pub covered: usize,
-    /// … of all.
+    /// The total number of members.
     pub members: usize,
 }
 
-/// From a fault to the first write under a new leader.
+/// The phases between a fault and the first write under a new leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Outage {
-    /// Until a node campaigned.
+    /// The time from the fault until a node started an election.
     pub detect_us: u64,
-    /// From then on until one had won.
+    /// The time from the start of the election until a node won.
     pub elect_us: u64,
-    /// From then on until a client's write was acknowledged.
+    /// The time from the end of the election until the first acknowledged write.
     pub first_commit_us: u64,
-    /// How many terms it took.
+    /// The number of terms needed to elect a leader.
     pub terms: u64,
 }
 
-/// Something that happened.
+/// An event in the timeline of a drill.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Moment {
+pub struct TimelineEvent {
     /// Microseconds since the drill began.
     pub at_us: u64,
-    /// What happened, in a few words.
     pub text: String,
 }
 
 impl DrillReport {
-    /// Of a drill that has not begun.
+    /// Creates an empty report for a drill that has not started.
     #[must_use]
     pub fn blank(drill: &Drill, seed: u64) -> Self {
         Self {
@@ -313,7 +305,29 @@ impl DrillReport {
         }
     }
 
-    /// Whether it says anything about the cluster.
+    fn longest_outage_us(&self) -> Option<u64> {
+        self.steps.iter().filter_map(|step| step.longest_outage_us).max()
+    }
+
+    /// Returns the steady-state results worth showing, each paired with its title.
+    fn notable_steady_states(
+        &self,
+        before: &'static str,
+        after: &'static str,
+    ) -> Vec<(&'static str, &[ConditionResult])> {
+        let has_unmet = |results: &[ConditionResult]| results.iter().any(|result| result.status != Ruling::Held);
+        let mut notable = Vec::new();
+        if has_unmet(&self.steady_before) {
+            notable.push((before, self.steady_before.as_slice()));
+        }
+        // After an abort, the user also wants confirmation that the cluster has recovered.
+        if has_unmet(&self.steady_after) || (self.verdict == DrillVerdict::Aborted && !self.steady_after.is_empty()) {
+            notable.push((after, self.steady_after.as_slice()));
+        }
+        notable
+    }
+
+    /// Returns whether the verdict says anything about the cluster's behavior.
     #[must_use]
     pub const fn has_result(&self) -> bool {
         !matches!(self.verdict, DrillVerdict::Inconclusive | DrillVerdict::Refused)
@@ -321,7 +335,6 @@ impl DrillReport {
 }
 
 impl SuiteReport {
-    /// Of these drills.
     #[must_use]
     pub fn new(name: String, drills: Vec<DrillReport>) -> Self {
         let severities = |held: bool| {
@@ -342,7 +355,7 @@ impl SuiteReport {
         }
     }
 
-    /// The same where these drills were not run any more, because somebody ended it, or a drill ended badly.
+    /// Records the drills that were skipped. If there are any, the verdict is at best `Aborted`.
     #[must_use]
     pub fn cut_short(mut self, not_run: Vec<String>) -> Self {
         if !not_run.is_empty() {
@@ -352,13 +365,11 @@ impl SuiteReport {
     }
 }
 
-/// What to change, and why.
+/// A recommendation, with the measurement that supports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Advice {
-    /// The rule.
+    /// The name of the rule that produced the advice.
     pub rule: &'static str,
-    /// What was measured.
     pub evidence: String,
-    /// What to do.
     pub advice: String,
 }

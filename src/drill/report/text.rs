@@ -1,62 +1,78 @@
-//! Drills on a terminal: what held, what did not, and what to do. PURE.
-//!
-//! Kept true: no line has more than one fact.
-//! Not here: the same for those who were not there (`markdown.rs`).
+//! Lays out drill results for a terminal, and provides the wording that all formats share.
 
 use std::collections::BTreeMap;
 
-use super::super::verdict::DrillVerdict;
-use super::super::watch::{Ruled, Ruling};
-use super::{AlertReport, DrillReport, ForecastScore, GuessReport, Outage, RulesChecked, StepReport, SuiteReport};
+use super::document::{Document, ListItem, Span, code, literal, plain, prose, spans};
+use super::verdict::DrillVerdict;
+use super::{AlertReport, DrillReport, ForecastScore, GuessReport, Outage, SafetyCoverage, StepReport, SuiteReport};
+use crate::drill::verify::ledger::ClientTotals;
+use crate::drill::verify::watch::{ConditionResult, Ruling};
 use crate::util::units::{counted, duration, grouped};
 
-/// Its mark in front of a condition.
-#[must_use]
-pub const fn mark(ruling: Ruling) -> &'static str {
-    match ruling {
-        Ruling::Held => "ok",
-        Ruling::Failed => "FAILED",
-        Ruling::Unknown => "unknown",
-    }
+pub(super) const NOT_VERIFIED: &str = "Fault not verified";
+
+pub(super) fn cluster(report: &DrillReport) -> String {
+    format!("{}, {} nodes, {}", report.cluster, report.nodes, report.hosting)
 }
 
-/// The parts of an outage, in one line.
+pub(super) fn outcomes(totals: &ClientTotals) -> String {
+    format!("ok {}, failed {}, unknown {}", totals.ok, totals.failed, totals.unknown)
+}
+
+/// Describes a step's faults and their duration.
+pub(super) fn faults(step: &StepReport) -> Vec<Span> {
+    spans![code(&step.faults.join("; ")), ", for ", literal(duration(step.lasted_us))]
+}
+
+/// Lists a step's worst moment and the ranges of its metrics.
+pub(super) fn observations(step: &StepReport) -> impl Iterator<Item = ListItem> {
+    let worst = step.worst.iter().map(|worst| spans!["At the worst moment: ", prose(worst)]);
+    let ranges = step.metrics.iter().map(|range| spans![code(&range.metric), ": ", plain(&range.text)]);
+    worst.chain(ranges).map(ListItem::new)
+}
+
+/// Returns one table row for each event in the timeline.
+pub(super) fn timeline(report: &DrillReport) -> impl Iterator<Item = Vec<Span>> {
+    report.timeline.iter().map(|event| spans![literal(duration(event.at_us)), plain(&event.text)])
+}
+
+/// Describes the phases of an outage in one line.
 #[must_use]
 pub fn outage(outage: &Outage) -> String {
     let Outage { detect_us, elect_us, first_commit_us, .. } = outage;
-    let whole = duration(detect_us + elect_us + first_commit_us);
+    let total = duration(detect_us + elect_us + first_commit_us);
     let [detect, elect, commit] = [*detect_us, *elect_us, *first_commit_us].map(duration);
-    format!("{whole} from the fault to the first write: detect {detect}, elect {elect}, first commit {commit}")
+    format!("{total} from the fault to the first write: detect {detect}, elect {elect}, first commit {commit}")
 }
 
-/// Whether monitoring noticed, in a sentence.
+/// Describes whether monitoring detected the fault.
 #[must_use]
 pub fn alert(alert: &AlertReport) -> String {
-    let AlertReport { run, within_us, after_us, said } = alert;
+    let AlertReport { run, within_us, after_us, output } = alert;
     match after_us {
-        Some(us) => format!("detected after {} by `{run}`: {}", duration(*us), said.as_deref().unwrap_or_default()),
+        Some(us) => format!("detected after {} by `{run}`: {}", duration(*us), output.as_deref().unwrap_or_default()),
         None => format!("not detected within {} by `{run}`", duration(*within_us)),
     }
 }
 
-/// How many forecasts came true, in a sentence; nothing where there was none.
+/// Describes how many forecasts came true, or returns `None` if there were none.
 #[must_use]
 pub fn forecasts(score: ForecastScore) -> Option<String> {
     let ForecastScore { right, wrong, undecided } = score;
     (right + wrong + undecided > 0).then(|| format!("{right} right, {wrong} wrong, {undecided} undecided"))
 }
 
-/// How far the rules of Raft were checked, in a sentence.
+/// Describes the coverage of the Raft safety checks.
 #[must_use]
-pub fn rules(rules: &RulesChecked) -> String {
-    let RulesChecked { checks, covered, members } = rules;
+pub fn rules(rules: &SafetyCoverage) -> String {
+    let SafetyCoverage { checks, covered, members } = rules;
     format!("{} checks covering {covered} of {members} nodes", grouped(*checks))
 }
 
-/// How much of a guess came true, in a sentence.
+/// Describes the user's guess and how much of it came true.
 #[must_use]
 pub fn guess(guess: &GuessReport) -> String {
-    let right = guess.judged.iter().filter(|ruled| ruled.ruling == Ruling::Held).count();
+    let right = guess.judged.iter().filter(|result| result.status == Ruling::Held).count();
     let score = match guess.judged.len() {
         0 => "not checked".to_owned(),
         all => format!("{right} of {all} came true"),
@@ -64,38 +80,40 @@ pub fn guess(guess: &GuessReport) -> String {
     format!("{} {} ({score})", guess.question, guess.answer)
 }
 
-fn ruled(lines: &mut Vec<String>, all: &[Ruled]) {
-    lines.extend(all.iter().map(|ruled| {
-        let Ruled { condition, ruling, seen, .. } = ruled;
-        format!("    {:<8} {condition}: {seen}", mark(*ruling))
-    }));
+fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
+    results
+        .iter()
+        .map(|result| ListItem::checked(result.status, spans![code(&result.condition), ": ", plain(&result.seen)]))
 }
 
-fn step(lines: &mut Vec<String>, step: &StepReport) {
-    lines.push(format!("  {} ({}, {})", step.note, step.faults.join("; "), duration(step.lasted_us)));
+fn step(page: &mut Document, step: &StepReport) {
+    let mut items = Vec::new();
     for forecast in &step.forecasts {
-        lines.push(format!("    forecast {}: {}", forecast.judged, forecast.expected));
-        lines.push(format!("             {}", forecast.came));
+        items.push(ListItem::labeled("forecast", &format!("{}: {}", forecast.judged.name(), forecast.expected)));
+        items.push(ListItem::labeled("", &forecast.came));
     }
     if let Some(proof) = &step.proof {
-        lines.push(format!("    {:<8} {}", if proof.proved { "proved" } else { "UNPROVED" }, proof.evidence));
+        items.push(ListItem::labeled(if proof.proved { "proved" } else { "UNPROVED" }, &proof.evidence));
     }
-    ruled(lines, &step.expect);
-    ruled(lines, &step.after);
-    lines.extend(step.worst.iter().map(|worst| format!("    worst    {worst}")));
-    lines.extend(step.figures.iter().map(|range| format!("    metric   {}: {}", range.figure, range.text)));
-    if let Some(parts) = &step.outage {
-        lines.push(format!("    outage   {}", outage(parts)));
+    items.extend(conditions(&step.expect).chain(conditions(&step.after)));
+    items.extend(step.worst.iter().map(|worst| ListItem::labeled("worst", worst)));
+    for range in &step.metrics {
+        items.push(ListItem::labeled("metric", &format!("{}: {}", range.metric, range.text)));
+    }
+    if let Some(phases) = &step.outage {
+        items.push(ListItem::labeled("outage", &outage(phases)));
     } else if let Some(us @ 1..) = step.longest_outage_us {
-        lines.push(format!("    outage   longest time without a write: {}", duration(us)));
+        items.push(ListItem::labeled("outage", &format!("longest time without a write: {}", duration(us))));
     }
+    let title = format!("{} ({}, {})", step.note, step.faults.join("; "), duration(step.lasted_us));
+    page.section(spans![plain(&title)], Document::from_list(items));
 }
 
-/// The verdict, the outage and the losses of a drill. The dashboard shows these, and links to the full report.
+/// Summarizes a drill's verdict, outage and lost writes for the dashboard.
 #[must_use]
 pub fn brief(report: &DrillReport) -> Vec<String> {
     let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
-    let longest_us = report.steps.iter().filter_map(|step| step.longest_outage_us).max().filter(|us| *us > 0);
+    let longest_us = report.longest_outage_us().filter(|us| *us > 0);
     lines.extend(longest_us.map(|us| format!("The longest time without a write was {}.", duration(us))));
     let clients = &report.clients;
     if clients.ok + clients.failed + clients.unknown > 0 {
@@ -112,49 +130,45 @@ pub fn brief(report: &DrillReport) -> Vec<String> {
     lines
 }
 
-/// One drill.
+/// Renders the report for one drill, without a trailing newline.
 #[must_use]
 pub fn drill(report: &DrillReport) -> String {
-    let mut lines = vec![format!("{} {}: {}", report.verdict, report.name, report.reason)];
+    let mut body = Document::default();
     if report.nodes > 0 {
-        lines.push(format!("  cluster: {}, {} nodes, {}", report.cluster, report.nodes, report.hosting));
+        body.paragraph(spans!["cluster: ", plain(&cluster(report))]);
     }
-    if let Some(said) = &report.guess {
-        lines.push(format!("  guess: {}", guess(said)));
-        ruled(&mut lines, &said.judged);
+    if let Some(prediction) = &report.guess {
+        body.section(spans!["guess: ", plain(&guess(prediction))], Document::from_list(conditions(&prediction.judged)));
     }
-    for part in &report.steps {
-        step(&mut lines, part);
+    for step_report in &report.steps {
+        step(&mut body, step_report);
     }
-    for (when, steady) in [("before", &report.steady_before), ("after", &report.steady_after)] {
-        // Who ended a drill early wants to know that all is well again.
-        let is_wanted = report.verdict == DrillVerdict::Aborted && when == "after" && !steady.is_empty();
-        if is_wanted || steady.iter().any(|ruled| ruled.ruling != Ruling::Held) {
-            lines.push(format!("  steady state {when} the drill"));
-            ruled(&mut lines, steady);
-        }
+    for (when, results) in report.notable_steady_states("before", "after") {
+        body.section(spans!["steady state ", when, " the drill"], Document::from_list(conditions(results)));
     }
-    lines.extend(forecasts(report.forecasts).map(|score| format!("  forecasts: {score}")));
-    lines.extend(report.alert.iter().map(|noticed| format!("  alert: {}", alert(noticed))));
+    let mut lines = Vec::new();
+    lines.extend(forecasts(report.forecasts).map(|score| format!("forecasts: {score}")));
+    lines.extend(report.alert.iter().map(|result| format!("alert: {}", alert(result))));
     let clients = &report.clients;
     if clients.ok + clients.failed + clients.unknown > 0 {
-        let judged = match report.linearizable {
+        let linearizability = match report.linearizable {
             Some(true) => ", linearizable",
             Some(false) => ", NOT linearizable",
             None => "",
         };
-        lines.push(format!(
-            "  clients: ok {}, failed {}, unknown {}{judged}",
-            clients.ok, clients.failed, clients.unknown
-        ));
+        lines.push(format!("clients: {}{linearizability}", outcomes(clients)));
     }
-    lines.extend(report.rules.iter().map(|checked| format!("  safety: {}", rules(checked))));
-    lines.extend(report.notes.iter().map(|note| format!("  note: {note}")));
-    lines.extend(report.advice.iter().map(|advice| format!("  advice: {} ({})", advice.advice, advice.evidence)));
-    lines.join("\n")
+    lines.extend(report.rules.iter().map(|checked| format!("safety: {}", rules(checked))));
+    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
+    lines.extend(report.advice.iter().map(|advice| format!("advice: {} ({})", advice.advice, advice.evidence)));
+    body.list(lines.iter().map(|line| ListItem::new(spans![plain(line)])));
+
+    let mut page = Document::default();
+    page.section(spans![Span::Verdict(report.verdict), " ", plain(&report.name), ": ", plain(&report.reason)], body);
+    page.to_lines().join("\n")
 }
 
-/// How often each drill came to which verdict.
+/// Lists how often each repeated drill reached each verdict.
 #[must_use]
 pub fn repeats(suite: &SuiteReport) -> String {
     let mut all: Vec<(&str, BTreeMap<DrillVerdict, usize>)> = Vec::new();
@@ -174,18 +188,18 @@ pub fn repeats(suite: &SuiteReport) -> String {
     all.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Which drills of a suite had no result, and which were not run: a sentence each.
+/// Returns a line for the drills without a result and a line for the skipped drills, if any.
 #[must_use]
 pub fn missing(suite: &SuiteReport) -> Vec<String> {
     let without: Vec<_> =
         suite.drills.iter().filter(|drill| !drill.has_result()).map(|drill| drill.name.clone()).collect();
-    let list = |what: &str, names: &[String]| (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")));
+    let list = |label: &str, names: &[String]| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
     let mut not_run = suite.not_run.clone();
     not_run.dedup();
     list("without a result", &without).into_iter().chain(list("not run", &not_run)).collect()
 }
 
-/// The last line of several drills.
+/// Renders the summary line of a suite.
 #[must_use]
 pub fn score(suite: &SuiteReport) -> String {
     let held = suite.drills.iter().filter(|drill| drill.verdict == DrillVerdict::Held).count();

@@ -1,16 +1,15 @@
-//! What is refused: the wrong cluster, what its session cannot or may not do, and what the drill itself forbids.
+//! Checks whether a drill is permitted and supported on a cluster.
 //!
-//! Kept true: all that can be known is refused before anything moves; the rest before each fault, by the cluster as it is then.
-//! Not here: what an operation takes away (`model/impact.rs`), who may do what (`model/policy.rs`).
+//! All checks run before the drill changes anything. Each fault is checked again just before it is
+//! injected, because the cluster may have changed.
 
 use super::Runner;
-use super::person::NO_TERMINAL;
-use crate::drill::fault::StepFault;
-use crate::drill::file::Drill;
+use super::lock::{DrillLock, already_running_message};
+use super::prompt::NO_TERMINAL;
 use crate::drill::hooks::{self, Hooks};
-use crate::drill::lock::{DrillLock, runs_already};
-use crate::drill::names;
-use crate::drill::verdict::{DrillVerdict, Finding};
+use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::drill::spec::fault::StepFault;
+use crate::drill::spec::{Drill, names};
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
@@ -20,12 +19,12 @@ use crate::raft::NodeId;
 use crate::session::NODES_MAX;
 use crate::session::handle::is_reached;
 
-pub(super) fn refused<T>(why: impl Into<String>) -> Result<T, Finding> {
-    Err(Finding::new(DrillVerdict::Refused, why))
+pub(super) fn refused<T>(reason: impl Into<String>) -> Result<T, Finding> {
+    Err(Finding::new(DrillVerdict::Refused, reason))
 }
 
-/// Somebody else's faults would spoil the drill, and the drill theirs.
-fn no_faults(view: &ClusterView) -> Result<(), Finding> {
+/// Refuses a cluster that already has a fault, which would interfere with the drill.
+fn check_no_faults(view: &ClusterView) -> Result<(), Finding> {
     if let Some(fault) = view.faults.first() {
         let by = fault.by.as_ref().map_or_else(String::new, |by| format!(" (injected by {by})"));
         return refused(format!("a fault is already active{by}: {}; heal it first", fault.text));
@@ -39,16 +38,16 @@ fn no_faults(view: &ClusterView) -> Result<(), Finding> {
     }
 }
 
-/// Faults name members, or nodes that the drill itself adds.
-fn known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
+/// Checks that faults refer only to members, or to nodes that the drill adds.
+fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
     let named = |text: &String| -> Vec<NodeId> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.starts_with('n'));
         words.filter_map(|word| word.parse().ok()).collect()
     };
     let added: Vec<_> = drill.steps.iter().flat_map(|step| step.prepare.iter().chain(&step.meanwhile)).collect();
-    let is_there = |node: &NodeId| view.node(*node).is_some() || added.iter().any(|text| named(text).contains(node));
+    let exists = |node: &NodeId| view.node(*node).is_some() || added.iter().any(|text| named(text).contains(node));
     for text in drill.steps.iter().flat_map(|step| &step.faults) {
-        if let Some(node) = named(text).iter().find(|node| !is_there(node)) {
+        if let Some(node) = named(text).iter().find(|node| !exists(node)) {
             let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();
             return refused(format!("`{text}` refers to {node}, but the nodes are {}", nodes.join(" ")));
         }
@@ -56,7 +55,7 @@ fn known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
     Ok(())
 }
 
-/// Whether a hook makes it, for each fault of a drill.
+/// Yields, for each fault of the drill, whether a hook injects it.
 fn hooked<'a>(drill: &'a Drill, hooks: &'a Hooks) -> impl Iterator<Item = bool> + 'a {
     let nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
     let parse = move |text| Grammar::default().parse(&names::fill(text, &nodes, names::new_node(&nodes)).ok()?).ok();
@@ -72,39 +71,40 @@ pub fn uses_hooks(drill: &Drill, hooks: &Hooks) -> bool {
     hooked(drill, hooks).any(|is_hooked| is_hooked)
 }
 
-/// The access that a drill needs on the nodes. If hooks make all its faults, the nodes need not accept any.
+/// Returns the access level that a drill needs. Operator access is enough if hooks inject all
+/// faults.
 #[must_use]
 pub fn needed_access(drill: &Drill, hooks: &Hooks) -> Access {
     if hooked(drill, hooks).all(|is_hooked| is_hooked) { Access::Operator } else { Access::Chaos }
 }
 
-/// Why the session cannot carry an operation out.
+/// Returns the reason that the session cannot perform or undo `operation`, if any.
 fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabilities) -> Option<String> {
-    let is_ours_only = match operation {
+    let is_native_only = match operation {
         Operation::Link { rule, .. } => !matches!(rule, LinkRule::Cut { .. } | LinkRule::Delay { .. }),
         other => matches!(other, Operation::Members(_)),
     };
-    if is_ours_only && view.is_polled() {
+    if is_native_only && view.is_polled() {
         return Some(format!("is not supported in drills on {}", view.engine.name));
     }
     let undo = if impact::is_fault(operation) { impact::undo_all(operation) } else { Vec::new() };
     let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "undone")));
-    needed.find_map(|(needed, what)| match policy::can(needed, capabilities) {
+    needed.find_map(|(needed, action)| match policy::can(needed, capabilities) {
         Can::Yes => None,
-        Can::No(why) if capabilities.is_own => Some(format!("cannot be {what} here: {why}")),
-        Can::No(_) => Some(format!("cannot be {what} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
+        Can::No(reason) if capabilities.is_own => Some(format!("cannot be {action} here: {reason}")),
+        Can::No(_) => Some(format!("cannot be {action} here without a hook in the context. Hooks can crash, pause or isolate one member, or cut a link both ways (docs/guide/hooks.md)")),
     })
 }
 
-/// A node that could be added.
+/// Returns the id to use for a new member.
 pub(super) fn new_node(view: &ClusterView) -> NodeId {
     names::new_node(&view.nodes.iter().map(|node| node.id).collect::<Vec<_>>())
 }
 
 impl Runner<'_> {
-    /// Whether the drill can be done here.
+    /// Checks that the drill can run on this cluster.
     pub(super) async fn admit(&mut self) -> Result<(), Finding> {
-        let view = self.hand.now();
+        let view = self.handle.now();
         let Drill { nodes_min, cluster, .. } = self.drill;
         if !is_reached(&view) {
             return Err(Finding::new(DrillVerdict::Inconclusive, "no node is responding"));
@@ -115,30 +115,31 @@ impl Runner<'_> {
         if let Some(cluster) = cluster.as_ref().filter(|cluster| **cluster != view.name) {
             return refused(format!("the drill is restricted to the cluster `{cluster}`, but this is `{}`", view.name));
         }
-        let needs_clients = self.drill.probes.is_empty() || self.drill.conditions().any(|it| it.figure.is_of_clients());
+        let needs_clients = self.drill.probes.is_empty()
+            || self.drill.conditions().any(|condition| condition.metric.is_client_metric());
         if self.drill.clients == 0 && needs_clients {
             return refused(format!(
                 "drill clients need the key-value store, but this cluster runs `{}`: use a [probe] and remove \
                  conditions on writes, reads and latency",
-                self.hand.commands.name()
+                self.handle.commands.name()
             ));
         }
         let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
-        impossible.map_or(Ok(()), |why| refused(why.to_string()))?;
+        impossible.map_or(Ok(()), |reason| refused(reason.to_string()))?;
         if view.session.hosting == Hosting::Attached
             && !view.is_polled()
-            && let Some(why) = view.session.unarmable(self.access)
+            && let Some(reason) = view.session.unarmable(self.setup.access())
         {
-            return refused(why);
+            return refused(reason);
         }
         if let Some(step) = self.drill.steps.iter().find(|step| step.manual && self.settings.lines.is_none()) {
             return refused(format!("{}: {NO_TERMINAL}", step.note));
         }
         if view.pace != Pace::REAL
-            && let Can::No(why) = self.hand.capabilities.pace
+            && let Can::No(reason) = self.handle.capabilities.pace
         {
             return refused(format!(
-                "drills measure in real time, but this cluster is running at {}: {why}",
+                "drills measure in real time, but this cluster is running at {}: {reason}",
                 view.pace
             ));
         }
@@ -148,14 +149,14 @@ impl Runner<'_> {
         if !self.drill.probes.is_empty() && view.session.hosting == Hosting::InProcess {
             return refused("probes cannot reach a cluster in this process: add --processes, or use a running cluster");
         }
-        if let Err(finding) = no_faults(&view) {
-            // It may be the fault of a drill, which is over when that is.
-            return match DrillLock::holder(self.hand.clone()).await {
-                Some(name) => refused(runs_already(&name)),
+        if let Err(finding) = check_no_faults(&view) {
+            // If the active fault belongs to another drill, tell the user to wait for that drill.
+            return match DrillLock::holder(self.handle.clone()).await {
+                Some(name) => refused(already_running_message(&name)),
                 None => Err(finding),
             };
         }
-        known_nodes(self.drill, &view)?;
+        check_known_nodes(self.drill, &view)?;
         self.check_steps(&view)?;
         self.confirm_production(&view.name).await
     }
@@ -164,7 +165,7 @@ impl Runner<'_> {
         let typed = match &self.settings.confirmed_name {
             _ if !self.settings.is_production => return Ok(()),
             None if self.settings.lines.is_some() => {
-                self.line(&format!("this cluster is in production: type its name, {name}, to continue")).await?
+                self.prompt(&format!("this cluster is in production: type its name, {name}, to continue")).await?
             }
             given => given.clone().unwrap_or_default(),
         };
@@ -174,7 +175,7 @@ impl Runner<'_> {
         refused(format!("the cluster `{name}` is in production: add --confirm {name} to run the drill on it"))
     }
 
-    /// Checks all that the steps would do, and shows the commands of the hooks.
+    /// Checks every operation in the steps, and logs the hook commands that will run.
     fn check_steps(&mut self, view: &ClusterView) -> Result<(), Finding> {
         let roles: Vec<NodeId> = match names::roles(view).as_slice() {
             // There may be no leader yet.
@@ -184,14 +185,14 @@ impl Runner<'_> {
         let mut all = Vec::new();
         for step in &self.drill.steps {
             for text in step.prepare.iter().chain(&step.faults).chain(&step.meanwhile) {
-                let fault = self.fault(text, &roles, new_node(view))?;
+                let fault = self.resolve_fault(text, &roles, new_node(view))?;
                 if let StepFault::Operation(operation) = &fault
                     && let Some(call) = self.settings.hooks.call(operation, step.ttl_us).or_else(refused)?
                 {
                     if step.faults.len() > 1 {
                         return refused(format!("{}: with a hook, a step can have only one fault", step.note));
                     }
-                    self.tell(&format!(
+                    self.log(&format!(
                         "plan: {} runs `{}`, then `{}`",
                         call.fault,
                         hooks::print(&call.run),
@@ -201,19 +202,19 @@ impl Runner<'_> {
                 all.push(fault);
             }
         }
-        all.iter().try_for_each(|fault| self.allowed(view, fault))
+        all.iter().try_for_each(|fault| self.check_allowed(view, fault))
     }
 
-    /// What a text means now.
-    pub(super) fn fault(&self, text: &str, roles: &[NodeId], new: NodeId) -> Result<StepFault, Finding> {
-        let filled = names::fill(text, roles, new).or_else(|why| refused(why.0))?;
-        StepFault::parse(&filled, Grammar::new(self.hand.commands)).or_else(refused)
+    /// Resolves the roles in `text` and parses it as a fault.
+    pub(super) fn resolve_fault(&self, text: &str, roles: &[NodeId], new: NodeId) -> Result<StepFault, Finding> {
+        let filled = names::fill(text, roles, new).or_else(|reason| refused(reason.0))?;
+        StepFault::parse(&filled, Grammar::new(self.handle.commands)).or_else(refused)
     }
 
-    /// Whether it can be done and taken back, and neither the drill nor the cluster forbids it.
-    pub(super) fn allowed(&self, view: &ClusterView, fault: &StepFault) -> Result<(), Finding> {
-        let text = fault.print(Grammar::new(self.hand.commands));
-        if let Some(word) = self.drill.prohibition(view, fault) {
+    /// Checks that `fault` can be injected and undone, and that it is not forbidden.
+    pub(super) fn check_allowed(&self, view: &ClusterView, fault: &StepFault) -> Result<(), Finding> {
+        let text = fault.print(Grammar::new(self.handle.commands));
+        if let Some(word) = self.drill.forbidden_by(view, fault) {
             return refused(format!("`{text}`: the drill forbids it with `{word}` in `never`"));
         }
         let StepFault::Operation(operation) = fault else { return Ok(()) };
@@ -221,20 +222,21 @@ impl Runner<'_> {
             if insight::spare(view) == 0 {
                 return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
             }
-        } else if let Some(why) = unsupported(operation, view, &self.hand.capabilities) {
-            return refused(format!("`{text}` {why}"));
+        } else if let Some(reason) = unsupported(operation, view, &self.handle.capabilities) {
+            return refused(format!("`{text}` {reason}"));
         }
         if let Operation::Members(change) = operation
             && view.session.hosting == Hosting::Attached
             && !self.settings.confirmed
         {
             let how_long =
-                if super::members::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
+                if super::recovery::reverse(change).is_some() { "until the drill ends" } else { "permanently" };
             return refused(format!("`{text}` changes the membership {how_long}. Add --yes to proceed"));
         }
         let Some(impact) = impact::of(view, operation) else { return Ok(()) };
         if view.session.hosting == Hosting::Attached && !impact.is_mild() && !self.settings.confirmed {
-            let (object, count) = (impact.object, impact.count);
+            let object = impact.object;
+            let count = impact.count;
             return refused(format!(
                 "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
                 insight::expected(view, operation)

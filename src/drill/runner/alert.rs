@@ -1,7 +1,7 @@
-//! Does monitoring notice? A command is run again and again until it exits with an error code.
+//! Checks that monitoring detects a fault, by polling the user's command until it fails.
 //!
-//! Kept true: the command has succeeded before the first fault, so an error speaks of the faults; it does not outlive the drill.
-//! Not here: what the command looks at: it is the user's own. Other programs run in real time, whatever time the cluster has.
+//! The command must succeed before the first fault, so that a later failure can be attributed to
+//! the drill. It runs in real time and never outlives the drill.
 
 use std::time::Duration;
 
@@ -9,28 +9,29 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Runner;
-use crate::drill::command::{self, CommandEnvironment, CommandResult, in_shell};
-use crate::drill::file::{ExpectedAlert, one_line};
+use super::command::{self, CommandEnvironment, CommandResult, in_shell};
 use crate::drill::report::AlertReport;
-use crate::drill::verdict::{DrillVerdict, Finding};
+use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::drill::spec::ExpectedAlert;
+use crate::drill::spec::file::one_line;
 use crate::util::units::duration;
 
-/// How long it is left alone after a success.
-const AGAIN: Duration = Duration::from_millis(500);
+/// The pause between two runs of the alert command.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long it may take where nothing is wrong yet.
-const FIRST_WITHIN: Duration = Duration::from_secs(30);
+/// The timeout for the run of the alert command before the first fault.
+const INITIAL_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The least time that an alarm gets to clear, in microseconds.
-const CLEARS_US_MIN: u64 = 10_000_000;
+/// The minimum time that an alert is given to clear after the faults are healed.
+const MIN_CLEAR_TIMEOUT_US: u64 = 10_000_000;
 
-/// The command while it is run again and again.
+/// The task that polls the alert command. Dropping this value aborts the task.
 pub(super) struct AlertWatch {
-    task: JoinHandle<Option<Noticed>>,
+    task: JoinHandle<Option<AlertChange>>,
 }
 
-/// When monitoring noticed, and what the command said.
-struct Noticed {
+/// The command result that ended the polling, and the time until it occurred.
+struct AlertChange {
     after_us: u64,
     result: CommandResult,
 }
@@ -41,90 +42,99 @@ impl Drop for AlertWatch {
     }
 }
 
-/// Runs the command until it succeeds, or until it does not. `None`: that did not happen in time.
-async fn repeat(alert: ExpectedAlert, environment: CommandEnvironment, until_success: bool) -> Option<Noticed> {
+/// Polls the alert command until it succeeds if `until_success` is set, or else until it fails.
+/// Returns `None` on timeout.
+async fn poll_command(
+    alert: ExpectedAlert,
+    environment: CommandEnvironment,
+    until_success: bool,
+) -> Option<AlertChange> {
     let began = Instant::now();
-    let noticed = async {
+    let change = async {
         loop {
             let result = command::run(&in_shell(&alert.run), &environment).await;
             if (result == CommandResult::Succeeded) == until_success {
-                return Noticed { after_us: began.elapsed().as_micros() as u64, result };
+                return AlertChange { after_us: began.elapsed().as_micros() as u64, result };
             }
-            sleep(AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(Duration::from_micros(alert.within_us), noticed).await.ok()
+    timeout(Duration::from_micros(alert.within_us), change).await.ok()
 }
 
 impl Runner<'_> {
-    /// Without a fault the command must succeed.
-    pub(super) async fn no_alert_yet(&mut self) -> Result<(), Finding> {
+    /// Checks that the alert is not already firing before the first fault.
+    pub(super) async fn check_no_alert(&mut self) -> Result<(), Finding> {
         let Some(alert) = &self.drill.alert else { return Ok(()) };
-        let said = match self
-            .looking(timeout(FIRST_WITHIN, command::run(&in_shell(&alert.run), &self.settings.environment)))
+        let output = match self
+            .poll_during(timeout(
+                INITIAL_CHECK_TIMEOUT,
+                command::run(&in_shell(&alert.run), &self.settings.environment),
+            ))
             .await?
         {
             Ok(CommandResult::Succeeded) => return Ok(()),
-            Ok(CommandResult::Failed(said) | CommandResult::CannotRun(said)) => said,
+            Ok(CommandResult::Failed(output) | CommandResult::CannotRun(output)) => output,
             Err(_) => "the command timed out".to_owned(),
         };
-        let why = format!("`{}` reports an error before the first fault: {said}", one_line(&alert.run));
-        Err(Finding::new(DrillVerdict::Inconclusive, why))
+        let reason = format!("`{}` reports an error before the first fault: {output}", one_line(&alert.run));
+        Err(Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
-    /// An alarm that stays on after the faults may have had another cause.
-    async fn alert_clears(&mut self) -> Result<(), Finding> {
+    /// Waits for the alert to clear. An alert that keeps firing may have an unrelated cause.
+    async fn wait_for_alert_to_clear(&mut self) -> Result<(), Finding> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
-        alert.within_us = alert.within_us.max(CLEARS_US_MIN);
-        let why = format!(
+        alert.within_us = alert.within_us.max(MIN_CLEAR_TIMEOUT_US);
+        let reason = format!(
             "`{}` still reports an error {} after the faults were healed",
             one_line(&alert.run),
             duration(alert.within_us)
         );
-        let cleared = self.looking(repeat(alert, self.settings.environment.clone(), true)).await?;
-        cleared.map(drop).ok_or_else(|| Finding::new(DrillVerdict::Inconclusive, why))
+        let cleared = self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?;
+        cleared.map(drop).ok_or_else(|| Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
-    /// A fault is in force: from now on monitoring can notice it.
+    /// Starts polling the alert command, unless an earlier step already did.
     pub(super) fn watch_alert(&mut self) {
         if let Some(alert) = self.drill.alert.clone().filter(|_| self.alert.is_none()) {
-            let task = tokio::spawn(repeat(alert, self.settings.environment.clone(), false));
+            let task = tokio::spawn(poll_command(alert, self.settings.environment.clone(), false));
             self.alert = Some(AlertWatch { task });
         }
     }
 
-    /// Waits until monitoring has noticed the first fault, or the time for it is over.
-    pub(super) async fn alerted(&mut self) -> Result<(), Finding> {
+    /// Waits for the alert to fire and then clear.
+    pub(super) async fn wait_for_alert(&mut self) -> Result<(), Finding> {
         while self.alert.as_ref().is_some_and(|watch| !watch.task.is_finished()) {
-            self.look(&mut [])?;
-            self.rest().await;
+            self.poll(&mut [])?;
+            self.sleep().await;
         }
         self.report_alert().await.map_or(Ok(()), Err)?;
         match &self.report.alert {
             Some(AlertReport { run, within_us, after_us: None, .. }) => {
-                let why = format!(
+                let reason = format!(
                     "monitoring did not detect the fault within {}: `{run}` reported no error",
                     duration(*within_us)
                 );
-                Err(Finding::new(DrillVerdict::Broke, why))
+                Err(Finding::new(DrillVerdict::Broke, reason))
             }
-            _ => self.alert_clears().await,
+            _ => self.wait_for_alert_to_clear().await,
         }
     }
 
-    /// Puts into the report what is known by now. Returns a finding if the command itself was broken.
+    /// Stops polling and adds the alert to the report. Returns a finding if the command could not
+    /// run.
     pub(super) async fn report_alert(&mut self) -> Option<Finding> {
         let (alert, mut watch) = self.drill.alert.as_ref().zip(self.alert.take())?;
-        let noticed = if watch.task.is_finished() { (&mut watch.task).await.ok().flatten() } else { None };
+        let change = if watch.task.is_finished() { (&mut watch.task).await.ok().flatten() } else { None };
         let run = one_line(&alert.run);
-        let (after_us, said) = match noticed {
-            Some(Noticed { after_us, result: CommandResult::Failed(said) }) => (Some(after_us), Some(said)),
-            Some(Noticed { result: CommandResult::CannotRun(why), .. }) => {
-                return Some(Finding::new(DrillVerdict::Inconclusive, format!("`{run}` could not run: {why}")));
+        let (after_us, output) = match change {
+            Some(AlertChange { after_us, result: CommandResult::Failed(output) }) => (Some(after_us), Some(output)),
+            Some(AlertChange { result: CommandResult::CannotRun(reason), .. }) => {
+                return Some(Finding::new(DrillVerdict::Inconclusive, format!("`{run}` could not run: {reason}")));
             }
             _ => (None, None),
         };
-        self.report.alert = Some(AlertReport { run, within_us: alert.within_us, after_us, said });
+        self.report.alert = Some(AlertReport { run, within_us: alert.within_us, after_us, output });
         None
     }
 }

@@ -1,4 +1,5 @@
-//! Runs the probes of the user's application throughout a drill, and passes their results to conditions and to the timeline.
+//! Runs the probes of the user's application throughout a drill, and passes their results to
+//! conditions and to the timeline.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -9,9 +10,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Runner;
-use crate::drill::command::{self, CommandResult};
-use crate::drill::probe::ProbeName;
-use crate::drill::verdict::{DrillVerdict, Finding};
+use super::command::{self, CommandResult};
+use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::drill::spec::probe::ProbeName;
 use crate::util::units::{counted, duration, exact_duration, or_dash};
 
 pub(super) struct RunningProbes {
@@ -21,19 +22,22 @@ pub(super) struct RunningProbes {
     last: BTreeMap<ProbeName, CommandResult>,
     /// When each probe began to fail, in microseconds since the drill began.
     failures_us: BTreeMap<ProbeName, Vec<u64>>,
-    /// A success counts only if its run began after this.
+    /// A successful probe counts only if it started at or after this time.
     valid_from: Instant,
 }
 
 impl Runner<'_> {
     pub(super) fn start_probes(&mut self) {
-        let ((sender, results), mut tasks) = (mpsc::unbounded_channel(), JoinSet::new());
+        let (sender, results) = mpsc::unbounded_channel();
+        let mut tasks = JoinSet::new();
         for probe in self.drill.probes.clone() {
-            let (sender, environment) = (sender.clone(), self.settings.environment.clone());
+            let sender = sender.clone();
+            let environment = self.settings.environment.clone();
             tasks.spawn(async move {
                 let late = |_| CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout_us)));
                 loop {
-                    let (began, run) = (Instant::now(), command::run(&probe.command, &environment));
+                    let began = Instant::now();
+                    let run = command::run(&probe.command, &environment);
                     let result = timeout(Duration::from_micros(probe.timeout_us), run).await.unwrap_or_else(late);
                     if sender.send((probe.name, began, result)).is_err() {
                         return;
@@ -51,24 +55,26 @@ impl Runner<'_> {
         });
     }
 
-    /// A fault has begun or ended, so earlier successes no longer show that the application works.
-    pub(super) fn outdate_probes(&mut self) {
+    /// Discards earlier successful probe results. Called when a fault starts or ends.
+    pub(super) fn invalidate_probes(&mut self) {
         self.context.probes.retain(|_, is_ok| !*is_ok);
         if let Some(probes) = &mut self.probes {
             probes.valid_from = Instant::now();
         }
     }
 
-    /// A condition with `within` holds after one success, so the summary also mentions later failures.
+    /// Adds a note for each probe that failed. A `within` condition holds after one success, so it
+    /// would hide later failures.
     pub(super) fn note_probe_failures(&mut self) {
         for (name, times_us) in self.probes.iter().flat_map(|probes| &probes.failures_us) {
-            let (count, last) =
-                (counted(times_us.len(), "time", "times"), or_dash(times_us.last().copied().map(duration)));
+            let count = counted(times_us.len(), "time", "times");
+            let last = or_dash(times_us.last().copied().map(duration));
             self.report.notes.push(format!("probe {name} started failing {count}, last at {last}"));
         }
     }
 
-    /// Takes in new results. A probe that cannot run ends the drill, because an `abort_if` may depend on it.
+    /// Processes new probe results. A probe that cannot run ends the drill, because an `abort_if`
+    /// condition may depend on it.
     pub(super) fn read_probes(&mut self) -> Result<(), Finding> {
         while let Some(probes) = &mut self.probes
             && let Ok((name, began, result)) = probes.results.try_recv()
@@ -79,8 +85,8 @@ impl Runner<'_> {
                 CommandResult::Succeeded => {
                     ((began >= probes.valid_from).then_some(true), format!("probe {name} is ok"))
                 }
-                CommandResult::Failed(why) => (Some(false), format!("probe {name} failed: {why}")),
-                CommandResult::CannotRun(why) => (None, format!("probe {name} cannot run: {why}")),
+                CommandResult::Failed(reason) => (Some(false), format!("probe {name} failed: {reason}")),
+                CommandResult::CannotRun(reason) => (None, format!("probe {name} cannot run: {reason}")),
             };
             if is_new && is_ok == Some(false) {
                 probes.failures_us.entry(name).or_default().push(self.started.elapsed().as_micros() as u64);
@@ -90,9 +96,9 @@ impl Runner<'_> {
                 None => self.context.probes.remove(&name),
             };
             if is_new {
-                self.tell(&text);
+                self.log(&text);
             }
-            if matches!(result, CommandResult::CannotRun(_)) && !self.closes {
+            if matches!(result, CommandResult::CannotRun(_)) && self.abort.is_enabled() {
                 return Err(Finding::new(DrillVerdict::Inconclusive, text));
             }
         }

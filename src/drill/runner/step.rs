@@ -1,8 +1,7 @@
-//! One step: its moment comes, faults are put in force and proved, what is expected is judged, the faults are taken back.
+//! Runs one step of a drill: injects its faults, checks its conditions, and undoes the faults.
 //!
-//! Kept true: a fault is measured by reports that nodes made after it was in force; a step whose fault was not proved is
-//! inconclusive, whatever was seen.
-//! Not here: what proves a fault (`proof.rs`).
+//! Faults are verified with reports that the nodes produced after the injection. If a fault cannot
+//! be verified, the step is inconclusive regardless of its conditions.
 
 use std::sync::Arc;
 
@@ -10,186 +9,185 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::admission::new_node;
-use super::bystanders::Bystanders;
-use super::ending::Begun;
-use super::{Runner, said};
-use crate::drill::fault::StepFault;
-use crate::drill::figures::highest_term;
-use crate::drill::file::{Start, Step};
+use super::{Runner, describe_response};
 use crate::drill::hooks::lease::HookLease;
-use crate::drill::names;
-use crate::drill::proof::{FaultClaim, FaultProof, Measured, read};
-use crate::drill::report::{Outage, StepForecast, StepReport};
-use crate::drill::verdict::{DrillVerdict, Finding};
-use crate::drill::watch::{ConditionWatch, Ruled, Ruling};
+use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::drill::report::{ForecastResult, StepForecast, StepReport};
+use crate::drill::spec::condition::Metric;
+use crate::drill::spec::fault::StepFault;
+use crate::drill::spec::{Start, Step, names};
+use crate::drill::verify::evaluate::highest_term;
+use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
+use crate::drill::verify::watch::{ConditionResult, ConditionWatch, Ruling};
 use crate::insight;
-use crate::model::grammar::Grammar;
-use crate::model::{Answer, ClusterView, Judgement, Operation, PastForecast, RefusalCode, grammar, impact};
+use crate::model::grammar::{self, Grammar};
+use crate::model::{Answer, ClusterView, Judgement, Operation, PastForecast, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::handle::AskResult;
 
-/// How long the moment of a step may take to come, in microseconds.
-const MOMENT_WITHIN_US: u64 = 60_000_000;
+/// The time within which a step's start condition must hold.
+const START_TIMEOUT_US: u64 = 60_000_000;
 
-/// How long nodes get to be as they were once a fault is taken back, in microseconds.
-const RECOVERY_US: u64 = 30_000_000;
+/// The default time limit for the conditions that must hold after a fault is undone.
+const RECOVERY_TIMEOUT_US: u64 = 30_000_000;
 
-/// How long messages are counted before a fault, in microseconds.
-const TRAFFIC_US: u64 = 300_000;
+/// How long traffic is measured before a fault is injected.
+const TRAFFIC_SAMPLE_US: u64 = 300_000;
 
-/// What was sent before a fault was in force may arrive for so long, in microseconds.
-const UNDER_WAY_US: u64 = 100_000;
+/// The time allowed for in-flight messages to arrive after a fault is injected.
+const IN_FLIGHT_GRACE_US: u64 = 100_000;
 
-/// The faults of a step, in force.
-struct InForce {
+/// The injected faults of a step.
+struct ActiveFaults {
     claims: Vec<FaultClaim>,
     texts: Vec<String>,
-    /// When they were asked for.
+    /// The time at which the faults were injected.
     at_us: u64,
 }
 
-/// What is done while faults are in force.
-struct Meanwhile {
+/// The operations that run in the background while a step's faults are active.
+struct BackgroundOperations {
     texts: Vec<String>,
     answers: mpsc::UnboundedReceiver<AskResult>,
-    /// Ends with this.
     task: JoinSet<()>,
 }
 
-impl Meanwhile {
-    /// What came of it by now; what is not done yet has failed.
-    async fn end(&mut self) -> Vec<Ruled> {
+impl BackgroundOperations {
+    /// Stops the operations and returns their results. Unfinished operations count as failed.
+    async fn end(&mut self) -> Vec<ConditionResult> {
         self.task.abort_all();
         let mut all = Vec::new();
         for text in &self.texts {
             let answer = self.answers.recv().await;
             let is_done = matches!(&answer, Some(AskResult::Answered(answer)) if answer.is_good());
-            let ruling = if is_done { Ruling::Held } else { Ruling::Failed };
-            let seen = answer.map_or_else(|| "not finished in time".to_owned(), |answer| said(&answer));
-            all.push(Ruled { condition: text.clone(), ruling, seen, after_us: None });
+            let status = if is_done { Ruling::Held } else { Ruling::Failed };
+            let seen = answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
+            all.push(ConditionResult { condition: text.clone(), status, seen, after_us: None });
         }
         all
     }
 }
 
-fn refused(why: String) -> Finding {
-    Finding::new(DrillVerdict::Refused, why)
+fn refused(reason: String) -> Finding {
+    Finding::new(DrillVerdict::Refused, reason)
 }
 
 impl Runner<'_> {
-    pub(super) async fn step(&mut self, number: usize) -> Result<StepReport, Finding> {
-        let drill = self.drill;
-        let step = &drill.steps[number];
-        let long_before = read(&*self.measure().await?);
+    pub(super) async fn run_step(&mut self, step: &Step, steps_started_us: u64) -> Result<StepReport, Finding> {
+        let long_before = take_readings(&*self.fresh_view().await?);
         let long_before_us = self.now_us();
-        // What passes now shows that silence means something.
-        self.watch(self.now_us() + TRAFFIC_US, &mut [], false).await?;
-        self.moment(step).await?;
-        let mut view = self.measure().await?;
+        // Measure normal traffic first, because a cut can only be verified on a link that was in
+        // use.
+        self.watch(self.now_us() + TRAFFIC_SAMPLE_US, &mut [], false).await?;
+        self.wait_for_start(step, steps_started_us).await?;
+        let mut view = self.fresh_view().await?;
         let roles = names::roles(&view);
         if !step.prepare.is_empty() {
             self.prepare(step, &roles).await?;
-            view = self.measure().await?;
+            view = self.fresh_view().await?;
         }
-        let queue_before = std::mem::take(&mut self.seen.queues);
-        self.seen.was_busy = false;
+        let (queue_before, _) = self.stats.take_queue_samples();
         let before_lasted_us = self.now_us().saturating_sub(long_before_us);
-        let mut measured = Measured { long_before, before: read(&view), before_lasted_us, ..Measured::default() };
+        let mut measured =
+            Measurements { long_before, before: take_readings(&view), before_lasted_us, ..Measurements::default() };
         let earlier = view.forecast_log.forecasts.last().map_or(0, |last| last.number);
         let members: Vec<_> = view.nodes.iter().map(|node| node.id).collect();
         let faults = self.inject(step, &roles, &view, &members).await?;
         self.watch_alert();
         self.watch_guess(faults.at_us);
-        (self.progress.faults, self.until_us) = (faults.texts.clone(), faults.at_us + step.ttl_us);
-        self.recorder.follow(&step.figures);
-        self.watch(self.now_us() + UNDER_WAY_US, &mut [], false).await?;
-        let early = self.measure().await?;
-        measured.early = read(&early);
+        self.progress.set_faults(faults.texts.clone(), faults.at_us + step.ttl_us);
+        self.stats.track_metrics(&step.metrics);
+        self.watch(self.now_us() + IN_FLIGHT_GRACE_US, &mut [], false).await?;
+        let early = self.fresh_view().await?;
+        measured.early = take_readings(&early);
         let early_us = self.now_us();
-        self.seen.write_waits_us.clear();
-        let mut meanwhile = self.meanwhile(step, &roles, &early)?;
+        self.stats.clear_write_waits();
+        let mut background = self.start_background(step, &roles, &early)?;
         let until_us = faults.at_us + step.ttl_us;
         let mut expect: Vec<_> =
             step.expect.iter().map(|condition| ConditionWatch::new(*condition, faults.at_us)).collect();
         self.watch(until_us, &mut expect, false).await?;
-        let late = self.measure().await?;
-        (measured.late, measured.cluster_us) = (read(&late), late.now_us.saturating_sub(early.now_us));
-        (measured.queues, measured.was_busy) =
-            ([queue_before, std::mem::take(&mut self.seen.queues)], self.seen.was_busy);
-        let over_us = self.now_us();
+        let late = self.fresh_view().await?;
+        measured.late = take_readings(&late);
+        measured.cluster_us = late.now_us.saturating_sub(early.now_us);
+        let (queue_during, was_busy) = self.stats.take_queue_samples();
+        measured.queues = [queue_before, queue_during];
+        measured.was_busy = was_busy;
+        let ended_us = self.now_us();
         measured.slowdown_us = self.slowdown_us();
-        let figures = self.recorder.ranges(self.report.baseline.as_ref());
-        let forecasts = if drill.forecast { forecasts(&self.hand.now(), earlier) } else { Vec::new() };
-        measured.lasted_us = over_us.saturating_sub(early_us);
-        measured.write_waits_us = std::mem::take(&mut self.seen.write_waits_us);
-        self.clients.ask_target(&[]);
-        let done = meanwhile.end().await;
-        self.judge_guess();
-        self.take_back().await;
-        self.progress.faults.clear();
-        self.tell(&format!("healed: {}", faults.texts.join("; ")));
-        let after = self.afterwards(step, &faults).await?;
-        measured.after = read(&*self.measure().await?);
-        let mut proofs: Vec<_> = faults.claims.iter().map(|claim| claim.judge(&measured)).collect();
-        proofs.extend(self.ended(&faults.claims, &measured).await?);
+        let metrics = self.stats.take_ranges(self.report.baseline.as_ref());
+        let forecasts = if self.drill.forecast { forecasts(&self.handle.now(), earlier) } else { Vec::new() };
+        measured.lasted_us = ended_us.saturating_sub(early_us);
+        measured.write_waits_us = self.stats.take_write_waits();
+        self.clients.write_to_targets(&[]);
+        let done = background.end().await;
+        self.score_guess();
+        self.undo_faults().await;
+        self.progress.clear_faults();
+        self.log(&format!("healed: {}", faults.texts.join("; ")));
+        let after = self.check_after(step, &faults).await?;
+        measured.after = take_readings(&*self.fresh_view().await?);
+        let mut proofs: Vec<_> = faults.claims.iter().map(|claim| claim.verify(&measured)).collect();
+        proofs.extend(self.verify_healed(&faults.claims, &measured).await?);
         let mut expect: Vec<_> = expect.iter().map(ConditionWatch::end).collect();
         expect.extend(done);
-        let lasted_us = over_us.saturating_sub(faults.at_us);
-        self.begun = None;
-        let judged = self.judged(step, faults, lasted_us, all(&proofs), expect, after);
-        Ok(StepReport { forecasts, figures, ..judged })
+        let lasted_us = ended_us.saturating_sub(faults.at_us);
+        self.undo.finish_step();
+        let report = self.completed_step_report(step, faults, lasted_us, combine_proofs(&proofs), expect, after);
+        Ok(StepReport { forecasts, metrics, ..report })
     }
 
-    /// Waits until the step is to begin.
-    async fn moment(&mut self, step: &Step) -> Result<(), Finding> {
+    /// Waits for the step's start time or start condition, and for Enter if the step is manual.
+    async fn wait_for_start(&mut self, step: &Step, steps_started_us: u64) -> Result<(), Finding> {
         if step.manual {
-            self.line(&format!("press Enter to continue: {}", step.note)).await?;
+            self.prompt(&format!("press Enter to continue: {}", step.note)).await?;
         }
         match step.start {
             Start::Now => Ok(()),
-            Start::At(us) => self.watch(self.steps_us + us, &mut [], false).await,
+            Start::At(us) => self.watch(steps_started_us + us, &mut [], false).await,
             Start::When(condition) => {
                 let now_us = self.now_us();
-                let mut when = [ConditionWatch::within(condition, MOMENT_WITHIN_US, now_us)];
-                self.watch(now_us + MOMENT_WITHIN_US, &mut when, true).await?;
+                let mut when = [ConditionWatch::within(condition, START_TIMEOUT_US, now_us)];
+                self.watch(now_us + START_TIMEOUT_US, &mut when, true).await?;
                 if when[0].has_held() {
                     return Ok(());
                 }
-                let why = format!("the start condition `{condition}` was never met");
-                Err(Finding::new(DrillVerdict::Inconclusive, why))
+                let reason = format!("the start condition `{condition}` was never met");
+                Err(Finding::new(DrillVerdict::Inconclusive, reason))
             }
         }
     }
 
-    /// Does what comes before the faults.
+    /// Runs the step's `prepare` operations.
     async fn prepare(&mut self, step: &Step, roles: &[NodeId]) -> Result<(), Finding> {
         for text in &step.prepare {
-            let (operation, text) = self.preparation(text, roles, &self.hand.now())?;
-            let hand = self.hand.clone();
-            let asked = self.looking(hand.ask(operation, None)).await?;
-            let good = matches!(&asked, AskResult::Answered(answer) if answer.is_good());
-            if !good {
-                let why = format!("`{text}` failed: {}", said(&asked));
-                return Err(Finding::new(DrillVerdict::Inconclusive, why));
+            let (operation, text) = self.resolve_operation(text, roles, &self.handle.now())?;
+            let handle = self.handle.clone();
+            let response = self.poll_during(handle.ask(operation, None)).await?;
+            let succeeded = matches!(&response, AskResult::Answered(answer) if answer.is_good());
+            if !succeeded {
+                let reason = format!("`{text}` failed: {}", describe_response(&response));
+                return Err(Finding::new(DrillVerdict::Inconclusive, reason));
             }
-            self.record_operation(&text, &hand.now());
-            self.tell(&format!("{text}: {}", said(&asked)));
+            self.timeline.record_operation(self.now_us(), &text, &handle.now());
+            self.log(&format!("{text}: {}", describe_response(&response)));
         }
         Ok(())
     }
 
-    /// An operation that is no fault, and how it is written.
-    fn preparation(
+    /// Resolves a `prepare` or `background` operation, and returns it with its text. Membership
+    /// changes are added to the undo log.
+    fn resolve_operation(
         &mut self,
         text: &str,
         roles: &[NodeId],
         view: &ClusterView,
     ) -> Result<(Operation, String), Finding> {
-        match self.fault(text, roles, new_node(view))? {
+        match self.resolve_fault(text, roles, new_node(view))? {
             StepFault::Operation(operation) => {
-                let text = Grammar::new(self.hand.commands).print(&operation);
+                let text = Grammar::new(self.handle.commands).print(&operation);
                 if let Operation::Members(change) = &operation {
-                    self.member_changes.push(change.clone());
+                    self.undo.add_member_change(change.clone());
                 }
                 Ok((operation, text))
             }
@@ -197,87 +195,88 @@ impl Runner<'_> {
         }
     }
 
-    /// Begins what is to be done while the faults are in force, one after another.
-    fn meanwhile(&mut self, step: &Step, roles: &[NodeId], view: &ClusterView) -> Result<Meanwhile, Finding> {
-        let operations = step.meanwhile.iter().map(|text| self.preparation(text, roles, view));
+    /// Starts a task that runs the step's `background` operations in order.
+    fn start_background(
+        &mut self,
+        step: &Step,
+        roles: &[NodeId],
+        view: &ClusterView,
+    ) -> Result<BackgroundOperations, Finding> {
+        let operations = step.meanwhile.iter().map(|text| self.resolve_operation(text, roles, view));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
         for (_, text) in &operations {
-            self.record_operation(text, &self.hand.now());
+            self.timeline.record_operation(self.now_us(), text, &self.handle.now());
         }
         let texts = operations.iter().map(|(_, text)| text.clone()).collect();
-        let hand = self.hand.clone();
-        let (told, answers) = mpsc::unbounded_channel();
+        let handle = self.handle.clone();
+        let (sender, answers) = mpsc::unbounded_channel();
         let mut task = JoinSet::new();
         task.spawn(async move {
             for (operation, _) in operations {
-                // Whoever asked may have given up.
-                let _ = told.send(hand.ask(operation, None).await);
+                // The receiver is gone if the step was aborted.
+                let _ = sender.send(handle.ask(operation, None).await);
             }
         });
-        Ok(Meanwhile { texts, answers, task })
+        Ok(BackgroundOperations { texts, answers, task })
     }
 
-    /// Puts the faults of a step in force, one after another, each judged by the cluster as it is then.
+    /// Injects the step's faults in order, checking each against the current state of the cluster.
     async fn inject(
         &mut self,
         step: &Step,
         roles: &[NodeId],
         view: &Arc<ClusterView>,
         members: &[NodeId],
-    ) -> Result<InForce, Finding> {
+    ) -> Result<ActiveFaults, Finding> {
         let new = new_node(view);
-        let faults: Vec<_> = step.faults.iter().map(|text| self.fault(text, roles, new)).collect::<Result<_, _>>()?;
+        let faults: Vec<_> =
+            step.faults.iter().map(|text| self.resolve_fault(text, roles, new)).collect::<Result<_, _>>()?;
         let mut targets: Vec<NodeId> = Vec::new();
-        let of = |fault: &StepFault| match fault {
+        let targets_of = |fault: &StepFault| match fault {
             StepFault::Operation(operation) => FaultClaim::targets(operation, members),
             StepFault::Overload(_) => roles.first().copied().into_iter().collect(),
         };
-        for node in faults.iter().flat_map(of) {
+        for node in faults.iter().flat_map(targets_of) {
             if !targets.contains(&node) {
                 targets.push(node);
             }
         }
         let term_before = highest_term(view);
         let at_us = self.now_us();
-        (self.context.targets, self.context.term_before) = (targets.clone(), term_before);
-        // A node that has failed since the baseline counts too.
+        self.context.targets = targets.clone();
+        self.context.term_before = term_before;
+        // Include the nodes that were running at the baseline, in case one has failed since then.
         let running =
             view.nodes.iter().chain(&self.before.nodes).filter(|node| node.is_running()).map(|node| node.id).collect();
-        self.bystanders =
-            Some(Bystanders { running, targets: targets.clone(), keeps_majority: true, failing_since_us: None });
-        self.since_us = at_us;
-        (self.seen.campaign_us, self.seen.elected_us, self.seen.worst) = (None, None, None);
-        // Just now the view said what time it is in the cluster.
-        self.seen.fault = term_before.map(|term| (view.now_us, term));
-        let grammar = Grammar::new(self.hand.commands);
+        self.abort.watch_bystanders(running, targets.clone());
+        self.stats.start(at_us, view);
+        let grammar = Grammar::new(self.handle.commands);
         let texts: Vec<_> = faults.iter().map(|fault| fault.print(grammar)).collect();
         let mut claims = Vec::new();
-        for (place, (fault, text)) in faults.iter().zip(&texts).enumerate() {
-            let now = if place == 0 { Arc::clone(view) } else { self.hand.status(self.settings.patience).await };
-            self.allowed(&now, fault)?;
+        for (index, (fault, text)) in faults.iter().zip(&texts).enumerate() {
+            let now = if index == 0 { Arc::clone(view) } else { self.handle.status(self.settings.patience).await };
+            self.check_allowed(&now, fault)?;
             let claim = FaultClaim::of_step(fault, members).map_err(refused)?;
-            if let (StepFault::Operation(operation), Some(bystanders)) = (fault, &mut self.bystanders) {
-                bystanders.expect(&now, operation, &claim, self.settings.hooks.covers(operation));
+            if let StepFault::Operation(operation) = fault {
+                self.abort.expect_fault(&now, operation, &claim, self.settings.hooks.covers(operation));
             }
+            self.undo.begin_fault(text, claim.clone(), view, at_us);
             claims.push(claim);
-            let (texts, claims, before) = (texts[..=place].to_vec(), claims.clone(), read(view));
-            self.begun = Some(Begun { texts, claims, before, at_us, lasted_us: None });
-            self.record_view(&now);
-            self.put(fault, text, step.ttl_us).await?;
-            self.record_operation(text, &now);
+            self.timeline.record_view(self.now_us(), &now);
+            self.inject_fault(fault, text, step.ttl_us).await?;
+            self.timeline.record_operation(self.now_us(), text, &now);
         }
-        self.outdate_probes();
+        self.invalidate_probes();
         // A hook may take seconds to reach its member.
-        let at_us = if self.lease.is_some() { self.now_us() } else { at_us };
-        self.tell(&format!("{}: {}", step.note, texts.join("; ")));
-        if step.expect.iter().any(|condition| condition.figure == crate::drill::condition::Figure::TargetWrites) {
-            self.clients.ask_target(&targets);
+        let at_us = if self.undo.has_lease() { self.now_us() } else { at_us };
+        self.log(&format!("{}: {}", step.note, texts.join("; ")));
+        if step.expect.iter().any(|condition| condition.metric == Metric::TargetWrites) {
+            self.clients.write_to_targets(&targets);
         }
-        Ok(InForce { claims: FaultClaim::merged(claims), texts, at_us })
+        Ok(ActiveFaults { claims: FaultClaim::merged(claims), texts, at_us })
     }
 
-    /// Puts one fault in force.
-    async fn put(&mut self, fault: &StepFault, text: &str, ttl_us: u64) -> Result<(), Finding> {
+    async fn inject_fault(&mut self, fault: &StepFault, text: &str, ttl_us: u64) -> Result<(), Finding> {
         let operation = match fault {
             StepFault::Operation(operation) => operation,
             StepFault::Overload(times) => {
@@ -287,61 +286,70 @@ impl Runner<'_> {
         };
         if let Some(call) = self.settings.hooks.call(operation, ttl_us).map_err(refused)? {
             let mut lease = HookLease::record(&call, &self.settings.hooks.journal).map_err(refused)?;
-            let started = self.looking(lease.start()).await;
-            self.lease = Some(lease);
-            return started?.map_err(|why| Finding::new(DrillVerdict::Inconclusive, why));
+            let started = self.poll_during(lease.start()).await;
+            self.undo.set_lease(lease);
+            return started?.map_err(|reason| Finding::new(DrillVerdict::Inconclusive, reason));
         }
-        // Also where it is not answered: it may have been done.
-        self.undo.extend(impact::undo_all(operation));
-        match self.hand.ask(operation.clone(), Some(self.settings.patience)).await {
+        // Register the undo first, because the fault may take effect even if the request times out.
+        self.undo.add_fault(operation);
+        match self.handle.ask(operation.clone(), Some(self.settings.patience)).await {
             AskResult::Answered(answer) if answer.is_good() => Ok(()),
-            AskResult::Answered(Answer::Refused { code, why }) if code != RefusalCode::Unreachable => {
-                Err(refused(format!("`{text}`: {why}")))
+            AskResult::Answered(Answer::Refused { code, why: reason }) if code != RefusalCode::Unreachable => {
+                Err(refused(format!("`{text}`: {reason}")))
             }
-            asked => {
-                let why = format!("`{text}` could not be injected: {}", said(&asked));
-                Err(Finding::new(DrillVerdict::Inconclusive, why))
+            response => {
+                let reason = format!("`{text}` could not be injected: {}", describe_response(&response));
+                Err(Finding::new(DrillVerdict::Inconclusive, reason))
             }
         }
     }
 
-    /// Waits until nodes run again, and for what is expected then.
-    async fn afterwards(&mut self, step: &Step, faults: &InForce) -> Result<Vec<Ruled>, Finding> {
+    /// Checks the step's `after` conditions, and waits until stopped nodes are running again.
+    async fn check_after(&mut self, step: &Step, faults: &ActiveFaults) -> Result<Vec<ConditionResult>, Finding> {
         let now_us = self.now_us();
-        let mut after: Vec<_> =
-            step.after.iter().map(|condition| ConditionWatch::within(*condition, RECOVERY_US, now_us)).collect();
-        self.watch(now_us + 2 * RECOVERY_US, &mut after, true).await?;
-        self.run_again(&faults.claims).await?;
+        let mut after: Vec<_> = step
+            .after
+            .iter()
+            .map(|condition| ConditionWatch::within(*condition, RECOVERY_TIMEOUT_US, now_us))
+            .collect();
+        self.watch(now_us + 2 * RECOVERY_TIMEOUT_US, &mut after, true).await?;
+        self.wait_for_nodes(&faults.claims).await?;
         Ok(after.iter().map(ConditionWatch::end).collect())
     }
 
-    fn judged(
+    fn completed_step_report(
         &mut self,
         step: &Step,
-        faults: InForce,
+        faults: ActiveFaults,
         lasted_us: u64,
         proof: FaultProof,
-        expect: Vec<Ruled>,
-        after: Vec<Ruled>,
+        expect: Vec<ConditionResult>,
+        after: Vec<ConditionResult>,
     ) -> StepReport {
-        let first = |ruling: Ruling| expect.iter().chain(&after).find(|ruled| ruled.ruling == ruling);
+        let first = |status: Ruling| expect.iter().chain(&after).find(|result| result.status == status);
         let (verdict, reason) = if !proof.proved {
             (DrillVerdict::Inconclusive, format!("the fault could not be verified: {}", proof.evidence))
-        } else if let Some(ruled) = first(Ruling::Failed) {
-            (DrillVerdict::Broke, format!("expected `{}`, but got {}", ruled.condition, ruled.seen))
-        } else if let Some(ruled) = first(Ruling::Unknown) {
-            (DrillVerdict::Inconclusive, format!("`{}` could not be evaluated", ruled.condition))
+        } else if let Some(result) = first(Ruling::Failed) {
+            (DrillVerdict::Broke, format!("expected `{}`, but got {}", result.condition, result.seen))
+        } else if let Some(result) = first(Ruling::Unknown) {
+            (DrillVerdict::Inconclusive, format!("`{}` could not be evaluated", result.condition))
         } else {
             (DrillVerdict::Held, "as expected".to_owned())
         };
-        let report = self.report_of(step, faults.texts, faults.at_us, lasted_us);
+        let report = self.base_step_report(step, faults.texts, faults.at_us, lasted_us);
         StepReport { verdict, reason, proof: Some(proof), expect, after, ..report }
     }
 
-    /// What was measured of a step; nothing is judged yet.
-    pub(super) fn report_of(&mut self, step: &Step, faults: Vec<String>, at_us: u64, lasted_us: u64) -> StepReport {
-        let view = self.hand.now();
-        let figures = self.clients.ledger().figures(self.since_us, self.now_us());
+    /// Builds a step report that has the measurements but no verdict yet.
+    pub(super) fn base_step_report(
+        &mut self,
+        step: &Step,
+        faults: Vec<String>,
+        at_us: u64,
+        lasted_us: u64,
+    ) -> StepReport {
+        let view = self.handle.now();
+        let metrics = self.clients.ledger().metrics(self.stats.started_us(), self.now_us());
         let terms =
             highest_term(&view).zip(self.context.term_before).map(|(now, before)| now.0.saturating_sub(before.0));
         StepReport {
@@ -355,45 +363,34 @@ impl Runner<'_> {
             proof: None,
             expect: Vec::new(),
             after: Vec::new(),
-            longest_outage_us: (self.drill.clients > 0).then_some(figures.outage_us),
-            outage: self.outage(at_us, terms.unwrap_or(0)),
+            longest_outage_us: (self.drill.clients > 0).then_some(metrics.outage_us),
+            outage: self.stats.outage(&self.clients.ledger(), at_us, terms.unwrap_or(0)),
             elections: terms.unwrap_or(0),
             forecasts: Vec::new(),
-            figures: Vec::new(),
-            worst: self.seen.worst.take().map(|(_, sentence)| sentence),
+            metrics: Vec::new(),
+            worst: self.stats.take_worst_summary(),
         }
     }
-
-    /// The parts of the outage, where another node became leader.
-    fn outage(&self, at_us: u64, terms: u64) -> Option<Outage> {
-        let ((fault_us, _), elected_us) = self.seen.fault.zip(self.seen.elected_us)?;
-        // A leader that hands over lets another one campaign at once.
-        let campaign_us = self.seen.campaign_us.unwrap_or(elected_us).min(elected_us);
-        let elected_at_us = at_us + elected_us.saturating_sub(fault_us);
-        let (_, first_us) = self.clients.ledger().writes_between(elected_at_us, u64::MAX);
-        Some(Outage {
-            detect_us: campaign_us.saturating_sub(fault_us),
-            elect_us: elected_us - campaign_us,
-            first_commit_us: first_us?.saturating_sub(elected_at_us),
-            terms,
-        })
-    }
 }
 
-/// What was forecast after the forecast with this number, and what came of it until now.
+/// Returns the forecasts with a number above `since`, along with their results so far.
 fn forecasts(view: &ClusterView, since: u64) -> Vec<StepForecast> {
     let new = view.forecast_log.forecasts.iter().filter(|past| past.number > since);
-    let one = |past: &PastForecast| StepForecast {
+    let convert = |past: &PastForecast| StepForecast {
         fault: grammar::print(&past.forecast.operation),
         expected: insight::forecast_sentence(view, &past.forecast),
-        judged: past.judged.as_ref().map_or("undecided", Judgement::name),
+        judged: match &past.judged {
+            Some(Judgement::Right { .. }) => ForecastResult::Right,
+            Some(Judgement::Wrong { .. }) => ForecastResult::Wrong,
+            Some(Judgement::Undecided(_)) | None => ForecastResult::Undecided,
+        },
         came: insight::outcome_in_words(past),
     };
-    new.map(one).collect()
+    new.map(convert).collect()
 }
 
-/// Several proofs as one: all must be.
-fn all(proofs: &[FaultProof]) -> FaultProof {
+/// Combines several proofs into one, which succeeds only if all of them do.
+fn combine_proofs(proofs: &[FaultProof]) -> FaultProof {
     let unproved: Vec<_> = proofs.iter().filter(|proof| !proof.proved).collect();
     let shown = if unproved.is_empty() { proofs.iter().collect() } else { unproved };
     let evidence: Vec<_> = shown.iter().map(|proof| proof.evidence.clone()).collect();

@@ -1,9 +1,6 @@
-//! The scenes that come with the program: the first half hour of a lecture on Raft. PURE.
-//!
-//! Kept true: each is a file as a speaker would write it.
-//! Not here: what files can say (`file.rs`).
+//! The built-in scenes, which form an introduction to Raft. Each is an ordinary scene file.
 
-/// Name and text of every scene, in the order of the show.
+/// The name and TOML source of each built-in scene, in presentation order.
 pub const SCENES: &[(&str, &str)] = &[
     ("elect", include_str!("catalog/elect.toml")),
     ("lose-leader", include_str!("catalog/lose-leader.toml")),
@@ -16,7 +13,7 @@ pub const SCENES: &[(&str, &str)] = &[
     ("members", include_str!("catalog/members.toml")),
 ];
 
-/// The text of a scene.
+/// Returns the TOML source of a built-in scene.
 #[must_use]
 pub fn text(name: &str) -> Option<&'static str> {
     SCENES.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)

@@ -1,57 +1,57 @@
-//! A scene as a TOML file (`docs/guide/presenting.md`). PURE.
+//! Parses scene files, which are described in `docs/guide/presenting.md`.
 //!
-//! Kept true: a name, an operation or a condition that is not known is refused with its line, before anything moves.
-//! Not here: what is shown of it (`tui/view/stage.rs`), the scenes that come with the program (`catalog.rs`).
+//! Unknown keys, operations and conditions are rejected with their position in the file.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::cast::Cast;
-use super::fact::SceneFact;
-use crate::drill::condition::{ConditionError, DrillCondition, HoldTime, Whom};
-use crate::drill::{DrillFileError, names};
-use crate::model::Operation;
+use super::aliases::Aliases;
+use crate::drill::spec::condition::{ConditionError, DrillCondition, Subject, TimeQualifier};
+use crate::drill::spec::file::{DrillFileError, ParseResult, error_at};
+use crate::drill::spec::names;
+use crate::drill::verify::evaluate::{EntryTest, Fact};
+use crate::insight::logs::Cell;
 use crate::model::grammar::Grammar;
+use crate::model::{Operation, values};
 use crate::raft::NodeId;
 use crate::util::text::sanitize_str;
 
-/// A scene.
+/// A validated scene definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scene {
     pub title: String,
-    /// Where the paper speaks of it: `§5.2`.
+    /// The relevant section of the Raft paper, such as `§5.2`.
     pub paper: Option<String>,
-    /// It goes on from where the scene before it ends.
+    /// Whether the scene starts from the state in which the previous scene ended.
     pub continues: bool,
-    /// It is about entries: on a small screen the logs get their rows before the picture.
+    /// Whether the logs take priority over the diagram on a small screen.
     pub shows_logs: bool,
-    /// The fewest nodes that it takes.
+    /// The minimum cluster size.
     pub nodes_min: usize,
     pub steps: Vec<SceneStep>,
 }
 
-/// What happens between two presses of a key.
+/// The part of a scene between two key presses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SceneStep {
-    /// What the audience reads while it happens.
+    /// The caption shown while the step runs.
     pub say: String,
-    /// What it reads when it has happened.
+    /// The caption shown when the step is complete.
     pub then: Option<String>,
-    /// What only the speaker reads.
+    /// The speaker's notes.
     pub notes: Option<String>,
-    /// What the audience is asked before.
     pub question: Option<AudienceQuestion>,
-    /// Operations, one after another; each is answered before the next one.
+    /// The operations to run in order, waiting for each response.
     pub run: Vec<String>,
-    /// Operations after them whose answers nobody waits for.
+    /// The operations to send after `run`, without waiting for responses.
     pub send: Vec<String>,
-    /// What must hold for it to have happened.
+    /// The conditions that must hold for the step to be complete.
     pub until: Vec<String>,
-    /// Parts of `say` and `then`, each with the conditions that make it true.
+    /// Phrases from the captions, each with the conditions that make it true.
     pub facts: Vec<(String, Vec<String>)>,
-    /// The clock stops when the step has happened.
+    /// Whether the cluster's clock is stopped when the step is complete.
     pub pauses: bool,
 }
 
@@ -59,18 +59,18 @@ pub struct SceneStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AudienceQuestion {
     pub text: String,
-    pub answer: RightAnswer,
+    pub answer: AnswerSource,
 }
 
-/// Where the right answer comes from. The cluster gives it, never the file.
+/// How the correct answer to a question is determined from the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RightAnswer {
-    /// Whoever leads when the step has happened.
+pub enum AnswerSource {
+    /// The answer is the leader at the end of the step.
     Leader,
-    /// Yes, if this holds by then.
+    /// The answer is yes if this condition holds at the end of the step.
     Holds(String),
-    /// That one of these which is in the answer to the last operation.
-    Said(Vec<String>),
+    /// The answer is the choice that appears in the response to the last operation.
+    Response(Vec<String>),
 }
 
 #[derive(Debug, Deserialize)]
@@ -116,46 +116,42 @@ struct StepTable {
     pause: bool,
 }
 
-type Read<T> = Result<T, DrillFileError>;
-
-fn wrong<T>(at: usize, why: impl Into<String>) -> Read<T> {
-    Err(DrillFileError::Value { at, why: why.into() })
-}
-
-/// A text for the audience, on one line.
-fn sentence(text: &Text) -> Read<String> {
-    let (at, line) = (text.span().start, text.get_ref().split_whitespace().collect::<Vec<_>>().join(" "));
+/// Validates a caption and collapses it to one line.
+fn parse_caption(text: &Text) -> ParseResult<String> {
+    let at = text.span().start;
+    let line = text.get_ref().split_whitespace().collect::<Vec<_>>().join(" ");
     if line.is_empty() || line != sanitize_str(&line) {
-        return wrong(at, "the text is empty or contains unprintable characters");
+        return error_at(at, "the text is empty or contains unprintable characters");
     }
-    Cast::check_sentence(&line).or_else(|why| wrong(at, why))?;
+    Aliases::check_placeholders(&line).or_else(|message| error_at(at, message))?;
     Ok(line)
 }
 
-/// Checks an operation with names in place of the roles that are filled in later.
-fn operation(text: &Text) -> Read<String> {
-    let (at, nodes) = (text.span().start, (1..=25).map(NodeId).collect::<Vec<_>>());
-    let filled = Cast::sample().fill(text.get_ref()).and_then(|text| names::fill(&text, &nodes, NodeId(26)));
-    let filled = filled.or_else(|why| wrong(at, why.0))?;
+/// Validates an operation, with sample nodes in place of its aliases and roles.
+fn operation(text: &Text) -> ParseResult<String> {
+    let at = text.span().start;
+    let nodes = (1..=25).map(NodeId).collect::<Vec<_>>();
+    let filled = Aliases::sample().fill(text.get_ref()).and_then(|text| names::fill(&text, &nodes, NodeId(26)));
+    let filled = filled.or_else(|message| error_at(at, message.0))?;
     match Grammar::default().parse(&filled) {
         Ok(Operation::Quit | Operation::Arm { .. } | Operation::Disarm) => {
-            wrong(at, format!("`{}` is not allowed in a scene", sanitize_str(text.get_ref())))
+            error_at(at, format!("`{}` is not allowed in a scene", sanitize_str(text.get_ref())))
         }
         Ok(_) => Ok(text.get_ref().clone()),
-        Err(error) => wrong(at, error.sentence),
+        Err(error) => error_at(at, error.sentence),
     }
 }
 
-/// Checks a condition in the same way.
-fn condition(text: &Text) -> Read<String> {
+/// Validates a condition, with sample nodes in place of its aliases.
+fn condition(text: &Text) -> ParseResult<String> {
     let at = text.span().start;
-    let filled = Cast::sample().fill(text.get_ref()).or_else(|why| wrong(at, why.0))?;
-    let condition: DrillCondition = filled.parse().or_else(|why: ConditionError| wrong(at, why.0))?;
-    if condition.figure.is_of_clients() || condition.whom == Some(Whom::Target) {
-        return wrong(at, format!("`{condition}` refers to a drill's clients or fault, which scenes do not have"));
+    let filled = Aliases::sample().fill(text.get_ref()).or_else(|message| error_at(at, message.0))?;
+    let condition: DrillCondition = filled.parse().or_else(|message: ConditionError| error_at(at, message.0))?;
+    if condition.metric.is_client_metric() || condition.subject == Some(Subject::Target) {
+        return error_at(at, format!("`{condition}` refers to a drill's clients or fault, which scenes do not have"));
     }
-    if matches!(condition.timing, HoldTime::Within(_) | HoldTime::Always) {
-        return wrong(
+    if matches!(condition.timing, TimeQualifier::Within(_) | TimeQualifier::Always) {
+        return error_at(
             at,
             format!("`{condition}`: scenes do not support `within` or `always`: remove the time qualifier"),
         );
@@ -163,76 +159,118 @@ fn condition(text: &Text) -> Read<String> {
     Ok(text.get_ref().clone())
 }
 
-fn question(table: &StepTable) -> Read<Option<AudienceQuestion>> {
+fn question(table: &StepTable) -> ParseResult<Option<AudienceQuestion>> {
     let Some(ask) = &table.ask else {
         let stray = table.holds.as_ref().map(Spanned::span).or_else(|| Some(table.said.as_ref()?.span()));
-        return stray.map_or(Ok(None), |span| wrong(span.start, "an answer needs a question: write ask = \"…?\""));
+        return stray.map_or(Ok(None), |span| error_at(span.start, "an answer needs a question: write ask = \"…?\""));
     };
     let answer = match (&table.holds, &table.said) {
-        (None, None) => RightAnswer::Leader,
-        (Some(holds), None) => RightAnswer::Holds(condition(holds)?),
-        (None, Some(said)) if (2..=9).contains(&said.get_ref().len()) => RightAnswer::Said(said.get_ref().clone()),
-        (None, Some(said)) => return wrong(said.span().start, "`said` must list two to nine answers"),
-        (Some(holds), Some(_)) => return wrong(holds.span().start, "a question can have `holds` or `said`, not both"),
+        (None, None) => AnswerSource::Leader,
+        (Some(holds), None) => AnswerSource::Holds(condition(holds)?),
+        (None, Some(said)) if (2..=9).contains(&said.get_ref().len()) => AnswerSource::Response(said.get_ref().clone()),
+        (None, Some(said)) => return error_at(said.span().start, "`said` must list two to nine answers"),
+        (Some(holds), Some(_)) => {
+            return error_at(holds.span().start, "a question can have `holds` or `said`, not both");
+        }
     };
-    if matches!(answer, RightAnswer::Said(_)) && table.run.is_empty() {
-        return wrong(ask.span().start, "`said` checks the response to the last operation in `run`: add an operation");
+    if matches!(answer, AnswerSource::Response(_)) && table.run.is_empty() {
+        return error_at(
+            ask.span().start,
+            "`said` checks the response to the last operation in `run`: add an operation",
+        );
     }
-    Ok(Some(AudienceQuestion { text: sentence(ask)?, answer }))
+    Ok(Some(AudienceQuestion { text: parse_caption(ask)?, answer }))
 }
 
-/// Checks that `words` are in one of the step's texts, and that its conditions can be read.
-fn fact(texts: &[&str], words: &str, conditions: &Spanned<Vec<Text>>) -> Read<(String, Vec<String>)> {
-    if !texts.iter().any(|text| text.contains(words)) {
-        let why =
-            format!("`{}` is not in `say` or `then`: quote the words that the fact is about", sanitize_str(words));
-        return wrong(conditions.span().start, why);
+/// Checks that `phrase` appears in one of the step's captions, and that its conditions are valid.
+fn fact(texts: &[&str], phrase: &str, conditions: &Spanned<Vec<Text>>) -> ParseResult<(String, Vec<String>)> {
+    if !texts.iter().any(|text| text.contains(phrase)) {
+        let message =
+            format!("`{}` is not in `say` or `then`: quote the words that the fact is about", sanitize_str(phrase));
+        return error_at(conditions.span().start, message);
     }
     let check = |text: &Text| {
         let at = text.span().start;
-        match Cast::sample().fill(text.get_ref()).or_else(|why| wrong(at, why.0))?.parse() {
-            Ok(SceneFact::Condition(_)) => condition(text),
+        match Aliases::sample().fill(text.get_ref()).or_else(|message| error_at(at, message.0))?.parse() {
+            Ok(Fact::Condition(_)) => condition(text),
             Ok(_) => Ok(text.get_ref().clone()),
-            Err(ConditionError(why)) => wrong(at, why),
+            Err(ConditionError(message)) => error_at(at, message),
         }
     };
-    Ok((words.to_owned(), conditions.get_ref().iter().map(check).collect::<Read<_>>()?))
+    Ok((phrase.to_owned(), conditions.get_ref().iter().map(check).collect::<ParseResult<_>>()?))
 }
 
-fn step(table: &Spanned<StepTable>) -> Read<SceneStep> {
+fn step(table: &Spanned<StepTable>) -> ParseResult<SceneStep> {
     let table = table.get_ref();
-    let (say, then) = (sentence(&table.say)?, table.then.as_ref().map(sentence).transpose()?);
+    let say = parse_caption(&table.say)?;
+    let then = table.then.as_ref().map(parse_caption).transpose()?;
     let texts = [&say, then.as_deref().unwrap_or_default()];
     Ok(SceneStep {
-        facts: table.facts.iter().map(|(words, conditions)| fact(&texts, words, conditions)).collect::<Read<_>>()?,
+        facts: table
+            .facts
+            .iter()
+            .map(|(phrase, conditions)| fact(&texts, phrase, conditions))
+            .collect::<ParseResult<_>>()?,
         pauses: table.pause,
         say,
         then,
         notes: table.notes.as_ref().map(|notes| notes.trim().to_owned()),
         question: question(table)?,
-        run: table.run.iter().map(operation).collect::<Read<_>>()?,
-        send: table.send.iter().map(operation).collect::<Read<_>>()?,
-        until: table.until.iter().map(condition).collect::<Read<_>>()?,
+        run: table.run.iter().map(operation).collect::<ParseResult<_>>()?,
+        send: table.send.iter().map(operation).collect::<ParseResult<_>>()?,
+        until: table.until.iter().map(condition).collect::<ParseResult<_>>()?,
     })
 }
 
-/// Reads a scene.
+/// Parses and validates a scene file.
 pub fn parse(text: &str) -> Result<Scene, DrillFileError> {
     let SceneFile { scene, step: steps } = toml::from_str(text)?;
-    let title = sentence(&scene.title)?;
+    let title = parse_caption(&scene.title)?;
     if steps.is_empty() {
-        return wrong(scene.title.span().start, "a scene needs at least one [[step]]: add one with `say`");
+        return error_at(scene.title.span().start, "a scene needs at least one [[step]]: add one with `say`");
     }
     let nodes_min = scene.nodes.map_or(Ok(3), |nodes| match *nodes.get_ref() {
         count @ 1..=9 => Ok(count),
-        _ => wrong(nodes.span().start, "`nodes` must be from 1 to 9"),
+        _ => error_at(nodes.span().start, "`nodes` must be from 1 to 9"),
     })?;
     Ok(Scene {
         title,
-        paper: scene.paper.as_ref().map(sentence).transpose()?,
+        paper: scene.paper.as_ref().map(parse_caption).transpose()?,
         continues: scene.continues,
         shows_logs: scene.logs,
         nodes_min,
-        steps: steps.iter().map(step).collect::<Read<_>>()?,
+        steps: steps.iter().map(step).collect::<ParseResult<_>>()?,
     })
+}
+
+const ENTRY_STATES: [(&str, EntryTest); 4] = [
+    ("committed", |cell| matches!(cell, Some(Cell::Committed(_) | Cell::Applied(_)))),
+    ("uncommitted", |cell| matches!(cell, Some(Cell::Pending(_) | Cell::Conflict(_)))),
+    ("conflicting", |cell| matches!(cell, Some(Cell::Conflict(_)))),
+    ("missing", |cell| cell.is_none()),
+];
+
+impl std::str::FromStr for Fact {
+    type Err = ConditionError;
+
+    fn from_str(text: &str) -> Result<Self, ConditionError> {
+        let node = |word: &str| values::node(word).map_err(|error| ConditionError(error.to_string()));
+        Ok(match text.split_whitespace().collect::<Vec<_>>()[..] {
+            [value, "is", state, "on", ref nodes @ ..] if !nodes.is_empty() => {
+                let Some((_, test)) = ENTRY_STATES.into_iter().find(|(name, _)| *name == state) else {
+                    return Err(ConditionError("a value can be committed, uncommitted, conflicting or missing".into()));
+                };
+                let nodes = if nodes == ["all"] { Ok(Vec::new()) } else { nodes.iter().copied().map(node).collect() };
+                Self::Entry { value: value.to_owned(), test, nodes: nodes? }
+            }
+            [id, "has", count, "vote" | "votes"] if let Ok(count) = count.parse() => Self::Votes(node(id)?, count),
+            [voter, "voted", "for", candidate] => Self::VotedFor(node(voter)?, node(candidate)?),
+            [id, "has", "a", "snapshot"] => Self::HasSnapshot(node(id)?),
+            [id, "is", "removed"] => Self::Removed(node(id)?),
+            [from, "reaches", to] => Self::Reaches(node(from)?, node(to)?, true),
+            [from, "cannot", "reach", to] => Self::Reaches(node(from)?, node(to)?, false),
+            ["the", "answer", "has", word] => Self::Answer(word.to_owned()),
+            _ => Self::Condition(text.parse()?),
+        })
+    }
 }

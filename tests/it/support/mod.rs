@@ -8,7 +8,6 @@ pub mod capture;
 pub mod command;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod consoles;
-pub mod drills;
 #[cfg(target_os = "linux")]
 pub mod etcd;
 pub mod golden;

@@ -1,8 +1,7 @@
-//! The history file: one line for each begin and end of an operation, ordered by time (`docs/reference/formats.md`).
+//! Writes the client history file, which is described in `docs/reference/formats.md`.
 //!
-//! Kept true: an operation's begin is written before it is sent, its end after the answer arrived; one without an answer is
-//! unknown.
-//! Not here: the format of a line (`check/history/`).
+//! An invocation is recorded before the request is sent, and its completion after the response
+//! arrives. An operation without a response is recorded as unknown.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -23,29 +22,28 @@ pub struct HistoryFile {
     recorder: Recorder,
     started: Instant,
     /// The first write error; nothing is written after it.
-    failed: Option<std::io::Error>,
+    error: Option<std::io::Error>,
 }
 
 impl HistoryFile {
-    /// Creates the file, or empties it.
-    pub fn create(path: &Path) -> anyhow::Result<Self> {
+    /// Creates or truncates the history file for the given number of clients.
+    pub fn create(path: &Path, clients: u64) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the history {name}"))?;
         let mut file = BufWriter::new(file);
-        let failed = writeln!(file, "{}", history::HEADER).err();
-        Ok(Self { file, name, recorder: Recorder::new(), started: Instant::now(), failed })
-    }
-
-    /// Adds a client.
-    pub fn client(&mut self) -> usize {
-        self.recorder.add_client()
+        let error = writeln!(file, "{}", history::HEADER).err();
+        let mut recorder = Recorder::new();
+        for _ in 0..clients {
+            recorder.add_client();
+        }
+        Ok(Self { file, name, recorder, started: Instant::now(), error })
     }
 
     fn now(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Records that a client begins an operation; gives its number.
+    /// Records the start of an operation and returns its id.
     pub fn invoke(&mut self, client: usize, picked: &Picked) -> Option<u64> {
         let Picked::Keyed { key, call, .. } = picked else { return None };
         let record = self.recorder.invoke(self.now(), client, key.clone(), call.clone(), None)?;
@@ -67,13 +65,13 @@ impl HistoryFile {
         for record in self.recorder.close(now, "the load stopped before the response arrived") {
             self.write(&record);
         }
-        let written = self.failed.take().map_or_else(|| self.file.flush(), Err);
+        let written = self.error.take().map_or_else(|| self.file.flush(), Err);
         written.with_context(|| format!("writing the history {}", self.name))
     }
 
     fn write(&mut self, record: &HistoryRecord) {
-        if self.failed.is_none() {
-            self.failed = writeln!(self.file, "{}", history::line(record)).err();
+        if self.error.is_none() {
+            self.error = writeln!(self.file, "{}", history::line(record)).err();
         }
     }
 }

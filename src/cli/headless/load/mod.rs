@@ -1,14 +1,13 @@
-//! `raft-tui load`: clients that send operations at a rate or as fast as possible, and measure.
+//! The `raft-tui load` command, which measures a cluster's throughput and latency.
 //!
-//! Each client has one operation in flight. At a rate, every operation has a time at which it should begin, and latency
-//! counts from then: a cluster that stalls cannot hide it by slowing down its clients (coordinated omission).
-//!
-//! Kept true: an operation without an answer is unknown, never failed; a summary is printed however the load ends.
-//! Not here: which operations (`mix.rs`), figures (`tally.rs`), the history file (`history_file.rs`).
+//! An operation without a response counts as unknown, not as failed. The summary is printed even if
+//! the load is interrupted.
 
 pub mod history_file;
 pub mod mix;
 pub mod tally;
+#[cfg(test)]
+mod tests;
 
 use std::io::{self, IsTerminal as _, Write};
 use std::path::PathBuf;
@@ -17,14 +16,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clap::Args;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::Instant;
 
-use super::super::Exit;
 use super::outcome::OperationOutcome;
 use super::{End, Endpoints, not_armed, time};
 use crate::check::history::VALUE_MAX;
+use crate::cli::Exit;
 use crate::cli::errors::NotReached;
+use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::{self, CommandSet};
 use crate::model::{Access, Condition, Operation, values};
 use crate::session::Session;
@@ -32,10 +31,10 @@ use crate::session::handle::{SessionHandle, is_reached};
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 use history_file::HistoryFile;
-use mix::{Mix, Picker};
+use mix::{Mix, Picked, Picker};
 use tally::Tally;
 
-/// Shown at the end of the help.
+/// The examples shown at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
   raft-tui load --clients 64 --duration 30s
   raft-tui load --rate 500/s --mix set=20,get=80 --history history.jsonl
@@ -44,11 +43,9 @@ pub const EXAMPLE: &str = "Examples:
 Latency is measured from each operation's scheduled start. Ctrl-C stops early.";
 
 /// How long operations in flight may take after the load has stopped.
-const LAST_ANSWERS: Duration = Duration::from_secs(2);
-/// How long a client waits after a failure, so that it does not spin.
-const AFTER_FAILURE: Duration = Duration::from_millis(10);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// How often progress is printed.
-const PROGRESS: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The load: how much, of what, for how long.
 #[derive(Clone, Debug, Args)]
@@ -93,12 +90,11 @@ pub struct LoadArguments {
     pub endpoints: Endpoints,
 }
 
-/// How many operations per second.
+/// The requested number of operations per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetRate {
-    /// As many as the cluster answers.
+    /// Send operations as fast as the cluster responds.
     Max,
-    /// A fixed number.
     PerSecond(u32),
 }
 
@@ -108,70 +104,62 @@ fn rate(text: &str) -> Result<TargetRate, values::ValueError> {
 
 fn value_size(text: &str) -> Result<u64, String> {
     let bytes = text.parse().or_else(|_| values::size(text)).map_err(|error| error.0)?;
-    let most = VALUE_MAX as u64;
-    (1..=most)
+    let max = VALUE_MAX as u64;
+    (1..=max)
         .contains(&bytes)
         .then_some(bytes)
-        .ok_or_else(|| format!("must be from 1 B to {}", crate::util::units::exact_size(most)))
+        .ok_or_else(|| format!("must be from 1 B to {}", crate::util::units::exact_size(max)))
 }
 
-struct Shared {
-    hand: SessionHandle,
+/// The workload of `raft-tui load`, and the results collected so far.
+struct MixedWorkload {
     rate: TargetRate,
-    started: Instant,
-    until: Instant,
-    within: Duration,
-    issued: AtomicU64,
-    begun: AtomicU64,
+    sent: AtomicU64,
     picker: Mutex<Picker>,
     tally: Mutex<Tally>,
     history: Option<Mutex<HistoryFile>>,
     end: End,
 }
 
-impl Shared {
-    /// When the next operation should begin; `None`: the load is over.
-    fn next_due(&self) -> Option<Instant> {
-        let due = match self.rate {
-            TargetRate::Max => Instant::now(),
-            TargetRate::PerSecond(rate) => {
-                let number = self.issued.fetch_add(1, Ordering::Relaxed);
-                self.started + Duration::from_nanos((u128::from(number) * 1_000_000_000 / u128::from(rate)) as u64)
-            }
-        };
-        (due < self.until && !self.end.has_come()).then_some(due)
+struct PendingOperation {
+    picked: Picked,
+    history_id: Option<u64>,
+    started: Instant,
+}
+
+impl Workload for MixedWorkload {
+    type Pending = PendingOperation;
+
+    fn begin(&self, client: usize, due: Instant) -> Option<(Operation, PendingOperation)> {
+        let picked = lock(&self.picker).pick();
+        let started = if self.rate == TargetRate::Max { Instant::now() } else { due };
+        let history_id = self.history.as_ref().and_then(|history| lock(history).invoke(client, &picked));
+        self.sent.fetch_add(1, Ordering::Relaxed);
+        Some((picked.operation(), PendingOperation { picked, history_id, started }))
     }
 
-    /// One client, from first to last.
-    async fn drive(&self, client: usize) {
-        while let Some(due) = self.next_due() {
-            if due > Instant::now() {
-                tokio::select! {
-                    () = sleep_until(due) => {}
-                    () = self.end.came() => return,
-                }
-            }
-            let picked = lock(&self.picker).pick();
-            let began = if self.rate == TargetRate::Max { Instant::now() } else { due };
-            let op = self.history.as_ref().and_then(|history| lock(history).invoke(client, &picked));
-            self.begun.fetch_add(1, Ordering::Relaxed);
-            let is_read = picked.is_read();
-            let asked = self.hand.ask(picked.operation(), Some(self.within)).await;
-            let outcome = OperationOutcome::of(asked, self.hand.commands);
-            if let Some((history, op)) = self.history.as_ref().zip(op) {
-                lock(history).end(op, &outcome);
-            }
-            lock(&self.picker).learn(picked, &outcome);
-            lock(&self.tally).add(is_read, &outcome, began.elapsed());
-            if !matches!(outcome, OperationOutcome::Ok { .. }) {
-                sleep(AFTER_FAILURE).await;
-            }
+    fn end(&self, pending: PendingOperation, outcome: &OperationOutcome) {
+        let PendingOperation { picked, history_id, started } = pending;
+        let is_read = picked.is_read();
+        if let Some((history, op)) = self.history.as_ref().zip(history_id) {
+            lock(history).end(op, outcome);
         }
+        lock(&self.picker).learn(picked, outcome);
+        lock(&self.tally).add(is_read, outcome, started.elapsed());
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.end.has_come()
+    }
+
+    async fn interrupted(&self) {
+        self.end.came().await;
     }
 }
 
-/// The commands of a machine that is not the key-value store; its load is what it generates.
-fn other_machine(
+/// Returns the command set if the cluster runs a custom state machine. Fails if the arguments
+/// require the key-value store.
+fn custom_commands(
     commands: &'static dyn CommandSet,
     arguments: &LoadArguments,
 ) -> anyhow::Result<Option<&'static dyn CommandSet>> {
@@ -195,64 +183,56 @@ pub async fn run(
     err: &mut dyn Write,
     end: &End,
 ) -> anyhow::Result<Exit> {
-    let other = other_machine(session.commands, arguments)?;
-    let history = arguments.history.as_deref().map(HistoryFile::create).transpose()?;
-    let hand = SessionHandle::take(session);
-    let patience = arguments.endpoints.patience();
-    if !is_reached(&*hand.settled(patience).await) {
+    let custom = custom_commands(session.commands, arguments)?;
+    let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
+    let handle = SessionHandle::take(session);
+    let request_timeout = arguments.endpoints.patience();
+    if !is_reached(&*handle.settled(request_timeout).await) {
         return Err(NotReached::in_time().into());
     }
-    hand.arm(Access::Operator, &arguments.arm, patience).await.map_err(not_armed)?;
-    // The first election is not measured. A cluster without a leader is measured as it is.
-    let wait = Operation::Wait { condition: Condition::Leader, timeout_us: patience.as_micros() as u64 };
-    let _ = hand.ask(wait, Some(patience)).await;
-    let started = Instant::now();
-    let shared = Arc::new(Shared {
-        hand,
+    handle.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(not_armed)?;
+    // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
+    let wait = Operation::Wait { condition: Condition::Leader, timeout_us: request_timeout.as_micros() as u64 };
+    let _ = handle.ask(wait, Some(request_timeout)).await;
+    let workload = Arc::new(MixedWorkload {
         rate: arguments.rate,
-        started,
-        until: started + arguments.duration,
-        within: patience,
-        issued: AtomicU64::new(0),
-        begun: AtomicU64::new(0),
-        picker: Mutex::new(Picker::new(arguments, history.is_some(), other)),
+        sent: AtomicU64::new(0),
+        picker: Mutex::new(Picker::new(arguments, history.is_some(), custom)),
         tally: Mutex::new(Tally::new()?),
         history: history.map(Mutex::new),
         end: end.clone(),
     });
-    let mut clients = JoinSet::new();
-    for _ in 0..arguments.clients {
-        let client = shared.history.as_ref().map_or(0, |history| lock(history).client());
-        let shared = Arc::clone(&shared);
-        clients.spawn(async move { shared.drive(client).await });
-    }
-    let show = io::stderr().is_terminal();
-    let mut progress = tokio::time::interval(PROGRESS);
+    let pacing = match arguments.rate {
+        TargetRate::Max => Pacing::Unlimited,
+        TargetRate::PerSecond(rate) => Pacing::PerSecond(rate),
+    };
+    let started = Instant::now();
+    let mut generator = Generator::new(handle, request_timeout);
+    generator.start(&workload, arguments.clients as usize, pacing, Some(arguments.duration));
+    let show_progress = io::stderr().is_terminal();
+    let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     loop {
         tokio::select! {
-            ended = clients.join_next() => if ended.is_none() { break },
+            () = generator.join() => break,
             () = end.came() => break,
-            _ = progress.tick(), if show => {
-                write!(err, "\r{}\x1b[K", lock(&shared.tally).progress(started.elapsed()))?;
+            _ = progress.tick(), if show_progress => {
+                write!(err, "\r{}\x1b[K", lock(&workload.tally).progress(started.elapsed()))?;
                 err.flush()?;
             }
         }
     }
-    // Operations in flight get a little more time.
-    let last = async { while clients.join_next().await.is_some() {} };
-    let _ = timeout(LAST_ANSWERS, last).await;
-    clients.shutdown().await;
-    if show {
+    generator.shutdown(SHUTDOWN_GRACE).await;
+    if show_progress {
         write!(err, "\r\x1b[K")?;
     }
-    let took = started.elapsed();
-    shared.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
-    let mut tally = lock(&shared.tally);
-    tally.close(shared.begun.load(Ordering::Relaxed));
+    let elapsed = started.elapsed();
+    workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
+    let mut tally = lock(&workload.tally);
+    tally.close(workload.sent.load(Ordering::Relaxed));
     let text = if arguments.json {
-        tally.json(arguments.clients, took, end.has_come()).to_string()
+        tally.json(arguments.clients, elapsed, end.has_come()).to_string()
     } else {
-        tally.table(arguments.clients, took, end.has_come())
+        tally.table(arguments.clients, elapsed, end.has_come())
     };
     writeln!(out, "{text}")?;
     Ok(if tally.ok() > 0 { Exit::Fine } else { Exit::Failed })

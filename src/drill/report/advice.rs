@@ -1,0 +1,296 @@
+//! Derives tuning advice from the results of a drill.
+//!
+//! Every rule quotes the measured value that triggered it.
+
+use super::{Advice, AlertReport, DrillReport, ForecastResult, Outage, StepReport};
+use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
+use crate::drill::verify::watch::{ConditionResult, Ruling};
+use crate::insight::{self, Upkeep, UpkeepLimits};
+use crate::model::{ClusterView, impact};
+use crate::raft::TICK_US;
+use crate::util::units::{counted, duration, or_dash, size};
+
+/// An election timeout above this value can trigger the `slow-detection` advice.
+const LONG_ELECTION_TIMEOUT_US: u64 = 1_000_000;
+
+/// The first write after an election counts as slow if it takes longer than this.
+const SLOW_FIRST_WRITE_US: u64 = 500_000;
+
+/// Recovery from a fault counts as slow if it takes longer than this.
+const SLOW_RECOVERY_US: u64 = 10_000_000;
+
+/// The lowest number of writes per second at which a short outage is visible.
+const MIN_WRITE_RATE: u64 = 10;
+
+fn advice(rule: &'static str, evidence: String, advice: impl Into<String>) -> Advice {
+    Advice { rule, evidence, advice: advice.into() }
+}
+
+/// Returns the advice for a drill. `before` is the view of the cluster before the first fault.
+#[must_use]
+pub fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> {
+    let timeout_us = impact::shortest_election_timeout(&before.nodes) * TICK_US;
+    let mut all = Vec::new();
+    // The remaining rules apply only to the settings and features of native nodes.
+    if before.is_polled() {
+        return voter_advice(before).into_iter().chain(alert_advice(report)).collect();
+    }
+    // A cluster in slow motion is a demo, so advice on its links and disks would be useless.
+    if !before.pace.is_slow() {
+        all.extend(disk_advice(before, timeout_us));
+        all.extend(link_advice(before, timeout_us));
+        all.extend(maintenance_advice(before));
+    }
+    all.extend(voter_advice(before));
+    for step in &report.steps {
+        all.extend(step_advice(step, timeout_us));
+        all.extend(condition_advice(step));
+        all.extend(needless_election(report, step));
+    }
+    all.extend(alert_advice(report));
+    all.extend(client_advice(report));
+    all
+}
+
+fn disk_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
+    let mut all = Vec::new();
+    for node in &before.nodes {
+        let median_us = node.vitals.sync.p50_us;
+        if let Some(median_us) = median_us.filter(|us| *us > timeout_us / 10) {
+            let percent = median_us * 100 / timeout_us.max(1);
+            let took = duration(median_us);
+            let evidence =
+                format!("the median disk write on {} takes {took}: {percent}% of the election timeout", node.id);
+            all.push(advice(
+                "slow-disk",
+                evidence,
+                format!("give {} a faster disk, or raise --election-timeout", node.id),
+            ));
+        }
+        let disk = node.surroundings.disk.filter(|disk| disk.free_bytes < disk.total_bytes / 10);
+        if let Some(disk) = disk {
+            let share = crate::util::units::percent(disk.free_bytes, disk.total_bytes);
+            let evidence = format!("the disk on {} has {} free ({share}%)", node.id, size(disk.free_bytes));
+            all.push(advice(
+                "full-disk",
+                evidence,
+                format!("free some space on {}: a node halts when its disk is full", node.id),
+            ));
+        }
+    }
+    all
+}
+
+/// Returns advice on network latency, packet loss and the heartbeat interval.
+fn link_advice(before: &ClusterView, timeout_us: u64) -> Vec<Advice> {
+    let mut all = Vec::new();
+    let links = before.nodes.iter().flat_map(|node| node.surroundings.links.iter().map(move |link| (node.id, link)));
+    let slowest = links.clone().filter_map(|(node, link)| Some((link.round_trip_us?, node, link.peer))).max();
+    if let Some((us, node, peer)) = slowest.filter(|(us, ..)| *us > timeout_us / 5) {
+        let took = duration(us);
+        let timeout = duration(timeout_us);
+        let evidence =
+            format!("a round trip from {node} to {peer} takes {took}, and the election timeout is {timeout}");
+        all.push(advice("far-apart", evidence, "raise --election-timeout to at least ten round trips"));
+    }
+    let lossy = links.filter(|(_, link)| link.lost_from.lost > 1).max_by_key(|(_, link)| link.lost_from.lost);
+    if let Some((node, link)) = lossy {
+        let lost = link.lost_from.lost;
+        let total = link.lost_from.total;
+        let evidence =
+            format!("{lost} of the last {total} probes from {} to {node} were lost before the first fault", link.peer);
+        all.push(advice("lossy-link", evidence, format!("check the network between {} and {node}", link.peer)));
+    }
+    let infrequent = before
+        .nodes
+        .iter()
+        .filter_map(|node| Some((node.id, node.own.as_ref()?)))
+        .find(|(_, native)| native.heartbeat_ticks * 3 > native.election_timeout_ticks);
+    if let Some((node, native)) = infrequent {
+        let [heartbeat, timeout] =
+            [native.heartbeat_ticks, native.election_timeout_ticks].map(|ticks| duration(ticks * TICK_US));
+        let evidence = format!("{node} sends a heartbeat every {heartbeat}, and the election timeout is {timeout}");
+        all.push(advice(
+            "few-heartbeats",
+            evidence,
+            "lower --heartbeat so that two lost messages do not trigger an election",
+        ));
+    }
+    all
+}
+
+fn maintenance_advice(before: &ClusterView) -> Vec<Advice> {
+    let all = insight::upkeep(before);
+    let limits = UpkeepLimits::default();
+    let without_limits = |status: &Upkeep| Upkeep {
+        certificate_days: None,
+        sync_us: None,
+        disk: None,
+        clock_us: None,
+        ..status.clone()
+    };
+    let mut found = Vec::new();
+    for status in &all {
+        let node = status.node;
+        let clock = Upkeep { clock_us: status.clock_us, ..without_limits(status) }.beyond(&limits);
+        let clock = clock
+            .into_iter()
+            .map(|evidence| advice("wrong-clock", evidence, format!("check time synchronization on {node}")));
+        let certificate =
+            Upkeep { certificate_days: status.certificate_days, ..without_limits(status) }.beyond(&limits);
+        let renew = "renew the certificates: nodes cannot connect once they expire";
+        found.extend(clock.chain(certificate.into_iter().map(|evidence| advice("old-certificate", evidence, renew))));
+    }
+    let mut versions: Vec<_> = all.iter().filter_map(|status| status.version.as_deref()).collect();
+    versions.sort_unstable();
+    versions.dedup();
+    if versions.len() > 1 {
+        let evidence = format!("nodes are running versions {}", versions.join(" and "));
+        found.push(advice("mixed-versions", evidence, "finish the upgrade, and repeat the drill"));
+    }
+    found
+}
+
+fn voter_advice(before: &ClusterView) -> Vec<Advice> {
+    let mut all = Vec::new();
+    let voters = before.members.voters().len();
+    if voters > 1 && voters.is_multiple_of(2) {
+        let evidence = format!("{voters} voters need {} for a majority", before.quorum());
+        let action = format!("add or remove a voter: {} voters tolerate the same number of failures", voters - 1);
+        all.push(advice("even-voters", evidence, action));
+    }
+    if voters > 2 && insight::spare(before) == 0 {
+        let evidence = format!("before the first fault {} of {voters} nodes were up", or_dash(insight::up(before)));
+        all.push(advice("no-spare-node", evidence, "bring the missing nodes back: one more failure stops writes"));
+    }
+    all
+}
+
+fn step_advice(step: &StepReport, timeout_us: u64) -> Vec<Advice> {
+    let mut all: Vec<_> = step.outage.iter().filter_map(|outage| outage_advice(step, outage, timeout_us)).collect();
+    if let Some(proof) = step.proof.as_ref().filter(|proof| !proof.proved) {
+        let action = format!("make sure `{}` works on this cluster, and repeat the drill", step.faults.join("; "));
+        all.push(advice("unproved-fault", proof.evidence.clone(), action));
+    }
+    let wrong = step.forecasts.iter().filter(|forecast| forecast.judged == ForecastResult::Wrong);
+    all.extend(wrong.map(|forecast| {
+        let evidence = format!("`{}`: expected: {}; {}", forecast.fault, forecast.expected, forecast.came);
+        advice("wrong-forecast", evidence, "investigate the difference before you rely on the forecast")
+    }));
+    all
+}
+
+fn outage_advice(step: &StepReport, outage: &Outage, timeout_us: u64) -> Option<Advice> {
+    let total_us = outage.detect_us + outage.elect_us + outage.first_commit_us;
+    let total = duration(total_us);
+    if outage.terms > 1 {
+        let evidence = format!("`{}`: electing a leader took {} terms", step.note, outage.terms);
+        let action = "raise --election-timeout: its random range must be much larger than the network latency";
+        return Some(advice("split-votes", evidence, action));
+    }
+    if outage.first_commit_us > (total_us / 2).max(SLOW_FIRST_WRITE_US) {
+        let evidence = format!(
+            "`{}`: writes were stalled for {total}, including {} after the election",
+            step.note,
+            duration(outage.first_commit_us)
+        );
+        return Some(advice(
+            "slow-first-write",
+            evidence,
+            "check the new leader's disk and how clients discover the leader",
+        ));
+    }
+    (outage.detect_us > total_us / 2 && timeout_us > LONG_ELECTION_TIMEOUT_US).then(|| {
+        let detect = duration(outage.detect_us);
+        let evidence =
+            format!("`{}`: there was no leader for {total}, including {detect} before an election started", step.note);
+        let action = format!("lower --election-timeout (currently {}) if network latency is low", duration(timeout_us));
+        advice("slow-detection", evidence, action)
+    })
+}
+
+/// Returns advice on conditions that were met late.
+fn condition_advice(step: &StepReport) -> Vec<Advice> {
+    let held = |result: &&ConditionResult| result.status == Ruling::Held;
+    let slow =
+        step.after.iter().filter(held).filter_map(|result| Some((result.after_us?, result))).max_by_key(|(us, _)| *us);
+    let slow = slow.filter(|(us, _)| *us > SLOW_RECOVERY_US).map(|(us, result)| {
+        let evidence = format!("`{}`: it took {} until `{}`", step.note, duration(us), result.condition);
+        advice("slow-recovery", evidence, "run `raft-tui why NODE` during recovery to find the delay")
+    });
+    let close = step.expect.iter().filter(held).find_map(|result| {
+        let TimeQualifier::Within(within_us) = result.condition.parse::<DrillCondition>().ok()?.timing else {
+            return None;
+        };
+        let after_us = result.after_us.filter(|us| *us > within_us / 5 * 4)?;
+        let evidence = format!("`{}`: `{}` held after {}", step.note, result.condition, duration(after_us));
+        Some(advice("close-call", evidence, "repeat the drill: this run was close to the time limit"))
+    });
+    slow.into_iter().chain(close).collect()
+}
+
+fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> {
+    let leader = report.leaders.iter().rev().find(|change| change.at_us < step.at_us)?.leader.as_ref()?;
+    let is_needless = step.elections > 0 && !step.targets.contains(leader);
+    is_needless.then(|| {
+        let elections = counted(step.elections as usize, "election", "elections");
+        let evidence = format!("`{}`: {elections}, although the leader {leader} was not the target", step.note);
+        advice("needless-election", evidence, "raise --election-timeout, or check the leader's links and disk")
+    })
+}
+
+fn alert_advice(report: &DrillReport) -> Option<Advice> {
+    let AlertReport { run, within_us, after_us, .. } = report.alert.as_ref()?;
+    let first = report.steps.first()?;
+    let Some(after_us) = after_us else {
+        let evidence = format!("`{run}` reported no error within {}", duration(*within_us));
+        return Some(advice("no-alert", evidence, "add an alert for this fault (docs/operating/monitoring.md)"));
+    };
+    (*after_us > first.lasted_us).then(|| {
+        let evidence = format!(
+            "`{run}` reported an error after {}, but the fault lasted only {}",
+            duration(*after_us),
+            duration(first.lasted_us)
+        );
+        advice("late-alert", evidence, "shorten the monitoring interval or the alert delay")
+    })
+}
+
+fn client_advice(report: &DrillReport) -> Vec<Advice> {
+    let mut all = Vec::new();
+    if report.clients.unknown > 0 {
+        let evidence =
+            format!("{} received no response", counted(report.clients.unknown as usize, "operation", "operations"));
+        all.push(advice(
+            "unknown-outcomes",
+            evidence,
+            "have clients retry within a client session, so that each command is applied only once",
+        ));
+    }
+    if let Some(baseline) = report.baseline.filter(|baseline| baseline.writes_per_second < MIN_WRITE_RATE) {
+        let evidence = format!("{} writes per second before the first fault", baseline.writes_per_second);
+        all.push(advice(
+            "little-load",
+            evidence,
+            "raise `rate` in [load]: the write rate is too low to detect short outages",
+        ));
+    }
+    all
+}
+
+/// Returns the view `now` without the probe losses from before `start`, which an earlier drill may
+/// have caused.
+pub(crate) fn without_earlier_losses(start: &ClusterView, now: &ClusterView) -> ClusterView {
+    let lost = |link: &crate::model::LinkMeasurements| link.counts.sent.saturating_sub(link.counts.arrived);
+    let mut now = now.clone();
+    for node in &mut now.nodes {
+        for link in &mut node.surroundings.links {
+            let earlier =
+                start.node(node.id).and_then(|old| old.surroundings.links.iter().find(|old| old.peer == link.peer));
+            if earlier.is_some_and(|earlier| lost(link) <= lost(earlier)) {
+                link.lost_from.lost = 0;
+            }
+        }
+    }
+    now
+}

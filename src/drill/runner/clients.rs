@@ -1,0 +1,208 @@
+//! The clients that read and write throughout a drill, using keys reserved for that run.
+//!
+//! Each checked operation is recorded in the ledger before it is sent. The keys are deleted when
+//! the drill ends.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use tokio::time::{Instant, timeout};
+
+use crate::check::Violation;
+use crate::check::history::{Call, CallResult, HistoryEvent};
+use crate::drill::verify::key_history::check_all;
+use crate::drill::verify::ledger::{ClientRequest, Ledger};
+use crate::drill::workload::{Generator, Pacing, Workload};
+use crate::machine::ReplyValue;
+use crate::model::{Level, Operation};
+use crate::raft::NodeId;
+use crate::session::handle::SessionHandle;
+use crate::session::outcome::{OperationOutcome, operation};
+use crate::util::mutants::mutant;
+use crate::util::sync::lock;
+
+/// A request that takes longer than this has an unknown outcome.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The pause between direct writes to a node that a fault targets.
+const DIRECT_WRITE_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time limit for the final reads, and again for deleting the keys.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The maximum number of leftover keys to list from an interrupted drill.
+const MAX_LEFTOVER_KEYS: u64 = 1_000;
+
+/// The clients of one drill.
+pub(super) struct Clients {
+    handle: SessionHandle,
+    workload: Arc<CheckedWorkload>,
+    regular: Generator,
+    direct: Generator,
+    overload: Generator,
+}
+
+impl Clients {
+    /// Creates the clients without starting them. `started` is the start time of the drill.
+    pub(super) fn new(handle: SessionHandle, started: Instant, ledger: Ledger) -> Self {
+        let workload =
+            Arc::new(CheckedWorkload { started, ledger: Mutex::new(ledger), is_stopped: AtomicBool::new(false) });
+        let generator = || Generator::new(handle.clone(), REQUEST_TIMEOUT);
+        Self { regular: generator(), direct: generator(), overload: generator(), workload, handle }
+    }
+
+    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        lock(&self.workload.ledger)
+    }
+
+    pub(super) fn start(&mut self, clients: u64, rate: u32) {
+        self.regular.start(&self.workload, clients as usize, Pacing::PerSecond(rate), None);
+    }
+
+    /// Writes directly to each of `nodes` until the next call, and counts the acknowledged writes.
+    pub(super) fn write_to_targets(&mut self, nodes: &[NodeId]) {
+        self.ledger().count_target_writes(!nodes.is_empty());
+        let writes = ExtraWrites::new(&self.workload, nodes.iter().copied().map(Some));
+        self.direct.start(&Arc::new(writes), nodes.len(), Pacing::Pause(DIRECT_WRITE_INTERVAL), None);
+    }
+
+    /// Runs `clients` additional writers at full speed until the next call.
+    pub(super) fn overload(&mut self, clients: u64) {
+        let clients = mutant!("skip_overload", clients, 0) as usize;
+        let writes = ExtraWrites::new(&self.workload, std::iter::repeat_n(None, clients));
+        self.overload.start(&Arc::new(writes), clients, Pacing::Unlimited, None);
+    }
+
+    /// Stops the clients, reads every key once more, and checks the history for linearizability.
+    /// Returns the number of keys for which the check reached its search limit.
+    pub(super) async fn close(&mut self) -> Result<usize, Violation> {
+        self.write_to_targets(&[]);
+        self.overload(0);
+        self.workload.is_stopped.store(true, Ordering::Relaxed);
+        self.regular.shutdown(REQUEST_TIMEOUT).await;
+        let reads = self.ledger().final_reads(self.workload.now_us());
+        let limit = concurrency(reads.len());
+        let reading = stream::iter(reads).for_each_concurrent(limit, |read| self.read_final_value(read));
+        let _ = timeout(CLEANUP_TIMEOUT, reading).await;
+        let histories = self.ledger().take_histories();
+        // A long search must not block the runtime, which may also be running the nodes.
+        tokio::task::spawn_blocking(move || check_all(histories)).await.expect("the history check should not panic")
+    }
+
+    async fn read_final_value(&self, read: ClientRequest) {
+        let response = self.handle.ask(operation(read.key.clone(), read.call, None), Some(REQUEST_TIMEOUT)).await;
+        let outcome = OperationOutcome::of(response, self.handle.commands);
+        self.workload.end(read.op, &outcome);
+        if let HistoryEvent::Ok { result, .. } = outcome.what() {
+            let value = if let CallResult::Value(value) = result { value } else { None };
+            self.ledger().check_final_value(&read.key, value.as_ref());
+        }
+    }
+
+    /// Deletes all keys of the drill. Returns the number of keys that could not be deleted.
+    pub(super) async fn delete_keys(&self) -> usize {
+        let keys = self.ledger().keys();
+        remove(&self.handle, keys).await
+    }
+}
+
+/// The reads and writes whose history is checked for linearizability.
+struct CheckedWorkload {
+    started: Instant,
+    ledger: Mutex<Ledger>,
+    is_stopped: AtomicBool,
+}
+
+impl CheckedWorkload {
+    fn now_us(&self) -> u64 {
+        self.started.elapsed().as_micros() as u64
+    }
+}
+
+impl Workload for CheckedWorkload {
+    /// The id of the operation in the ledger.
+    type Pending = u64;
+
+    fn begin(&self, client: usize, due: Instant) -> Option<(Operation, u64)> {
+        let due_us = due.saturating_duration_since(self.started).as_micros() as u64;
+        let request = lock(&self.ledger).begin(client, due_us, self.now_us())?;
+        Some((operation(request.key, request.call, None), request.op))
+    }
+
+    fn end(&self, op: u64, outcome: &OperationOutcome) {
+        lock(&self.ledger).end(op, self.now_us(), outcome.what());
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
+    }
+}
+
+/// Writes to a key that is not part of the checked history.
+struct ExtraWrites {
+    checked: Arc<CheckedWorkload>,
+    key: Bytes,
+    /// For each client, the node that it is pinned to, if any, and the number of writes sent.
+    clients: Vec<(Option<NodeId>, AtomicU64)>,
+}
+
+impl ExtraWrites {
+    fn new(checked: &Arc<CheckedWorkload>, nodes: impl Iterator<Item = Option<NodeId>>) -> Self {
+        let key = lock(&checked.ledger).target_key();
+        Self { checked: Arc::clone(checked), key, clients: nodes.map(|node| (node, AtomicU64::new(0))).collect() }
+    }
+}
+
+impl Workload for ExtraWrites {
+    type Pending = Option<NodeId>;
+
+    fn begin(&self, client: usize, _due: Instant) -> Option<(Operation, Option<NodeId>)> {
+        let (via, sent) = self.clients.get(client)?;
+        let writer = via.map_or_else(|| client.to_string(), |node| node.to_string());
+        let value = format!("{writer}.{}", sent.fetch_add(1, Ordering::Relaxed));
+        Some((operation(self.key.clone(), Call::Set(value.into()), *via), *via))
+    }
+
+    fn end(&self, via: Option<NodeId>, outcome: &OperationOutcome) {
+        if via.is_some() && matches!(outcome, OperationOutcome::Ok { .. }) {
+            lock(&self.checked.ledger).record_target_write();
+        }
+    }
+}
+
+/// Returns how many keys to read or delete concurrently, so that even thousands of keys finish
+/// within [`CLEANUP_TIMEOUT`].
+fn concurrency(keys: usize) -> usize {
+    1 + keys / 128
+}
+
+/// Deletes `keys`. Returns the number of keys that could not be deleted.
+pub(super) async fn remove(handle: &SessionHandle, keys: Vec<Bytes>) -> usize {
+    let mut remaining = keys.len();
+    let requests = stream::iter(keys).map(|key| handle.ask(operation(key, Call::Del, None), Some(REQUEST_TIMEOUT)));
+    let mut answers = requests.buffer_unordered(concurrency(remaining));
+    let removing = async {
+        while let Some(response) = answers.next().await {
+            remaining -=
+                usize::from(matches!(OperationOutcome::of(response, handle.commands), OperationOutcome::Ok { .. }));
+        }
+    };
+    let _ = timeout(CLEANUP_TIMEOUT, removing).await;
+    remaining
+}
+
+/// Lists the keys that an earlier run left under `prefix`.
+pub(super) async fn leftovers(handle: &SessionHandle, prefix: &str) -> Vec<Bytes> {
+    let Ok(query) = handle.commands.parse_query(&format!("LIST {prefix}- {MAX_LEFTOVER_KEYS}")) else {
+        return Vec::new();
+    };
+    let read = Operation::Read { query, via: None, level: Level::Linearizable };
+    let entries = match OperationOutcome::of(handle.ask(read, Some(REQUEST_TIMEOUT)).await, handle.commands) {
+        OperationOutcome::Ok { value: ReplyValue::Entries { entries, .. }, .. } => entries,
+        _ => Vec::new(),
+    };
+    entries.into_iter().map(|(key, _)| key).collect()
+}

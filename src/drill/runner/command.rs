@@ -1,0 +1,73 @@
+//! Runs the command of an alert or a probe, and kills any processes that it leaves behind.
+
+use std::io;
+use std::process::{ExitStatus, Stdio};
+
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::process::Command;
+
+use crate::util::process::ProcessGroup;
+use crate::util::text::{clip, sanitize};
+
+/// The maximum number of bytes kept from a command's output.
+const OUTPUT_BYTES: u64 = 4_096;
+const OUTPUT_CELLS: usize = 160;
+
+/// Environment variables for a command. A value of `None` removes the variable.
+pub type CommandEnvironment = Vec<(String, Option<String>)>;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CommandResult {
+    Succeeded,
+    /// The command failed. Contains the first line of its output.
+    Failed(String),
+    /// The command itself is broken, so its result says nothing about the cluster.
+    CannotRun(String),
+}
+
+pub(crate) fn in_shell(line: &str) -> Vec<String> {
+    ["sh", "-c", line].map(str::to_owned).into()
+}
+
+pub(super) async fn run(arguments: &[String], environment: &CommandEnvironment) -> CommandResult {
+    match output(arguments, environment).await {
+        Ok((status, _)) if status.success() => CommandResult::Succeeded,
+        // The shell's codes for "not executable" and "not found".
+        Ok((status, text)) if matches!(status.code(), Some(126 | 127)) => CommandResult::CannotRun(text),
+        Ok((_, text)) => CommandResult::Failed(text),
+        Err(error) => CommandResult::CannotRun(format!("cannot start {}: {error}", arguments[0])),
+    }
+}
+
+async fn output(arguments: &[String], environment: &CommandEnvironment) -> io::Result<(ExitStatus, String)> {
+    let group = ProcessGroup::new()?;
+    let mut command = Command::new(&arguments[0]);
+    command.args(&arguments[1..]).process_group(group.id()).kill_on_drop(true);
+    for (name, value) in environment {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let out = first_line(child.stdout.take());
+    let err = first_line(child.stderr.take());
+    let ended = async {
+        let status = child.wait().await;
+        // A process in the background would keep the pipes open.
+        drop(group);
+        status
+    };
+    let (status, out, err) = tokio::join!(ended, out, err);
+    let status = status?;
+    Ok((status, out.or(err).unwrap_or_else(|| status.to_string())))
+}
+
+async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> Option<String> {
+    let mut pipe = pipe?;
+    let mut start = Vec::new();
+    (&mut pipe).take(OUTPUT_BYTES).read_to_end(&mut start).await.ok()?;
+    tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await.ok()?;
+    let line = start.split(|byte| *byte == b'\n').find(|line| !line.is_empty())?;
+    Some(clip(&sanitize(line), OUTPUT_CELLS))
+}

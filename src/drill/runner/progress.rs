@@ -1,0 +1,58 @@
+//! Publishes the progress of a running drill to the dashboard.
+
+use crate::drill::report::verdict::DrillVerdict;
+use crate::drill::verify::watch::{ConditionWatch, LiveCondition};
+
+/// The current state of a running drill.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DrillProgress {
+    /// A short description of the current activity.
+    pub doing: String,
+    /// The verdict and reason of each finished step.
+    pub steps: Vec<(DrillVerdict, String)>,
+    /// The active faults.
+    pub faults: Vec<String>,
+    /// The time until the active faults are healed.
+    pub left_us: u64,
+    /// The conditions that are being evaluated.
+    pub conditions: Vec<LiveCondition>,
+    /// The prompt that is waiting for a line of input from the user.
+    pub question: Option<String>,
+    /// The time since the drill started.
+    pub at_us: u64,
+}
+
+/// Collects the state of a running drill for publishing.
+#[derive(Default)]
+pub(super) struct ProgressTracker {
+    progress: DrillProgress,
+    faults_end_us: u64,
+}
+
+impl ProgressTracker {
+    pub(super) fn set_activity(&mut self, activity: &str) {
+        activity.clone_into(&mut self.progress.doing);
+    }
+
+    pub(super) fn set_question(&mut self, question: Option<&str>) {
+        self.progress.question = question.map(str::to_owned);
+    }
+
+    pub(super) fn set_faults(&mut self, faults: Vec<String>, end_us: u64) {
+        self.progress.faults = faults;
+        self.faults_end_us = end_us;
+    }
+
+    pub(super) fn clear_faults(&mut self) {
+        self.progress.faults.clear();
+    }
+
+    pub(super) fn finish_step(&mut self, verdict: DrillVerdict, reason: String) {
+        self.progress.steps.push((verdict, reason));
+    }
+
+    pub(super) fn snapshot(&self, at_us: u64, watches: &[ConditionWatch]) -> DrillProgress {
+        let conditions = watches.iter().map(ConditionWatch::live).collect();
+        DrillProgress { left_us: self.faults_end_us.saturating_sub(at_us), conditions, at_us, ..self.progress.clone() }
+    }
+}

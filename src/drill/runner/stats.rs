@@ -1,0 +1,167 @@
+//! Accumulates the measurements for the current step of a drill.
+
+use crate::drill::report::{Baseline, MetricRange, Outage};
+use crate::drill::spec::condition::{Metric, MetricRef};
+use crate::drill::verify::evaluate::{Sample, Value, highest_term};
+use crate::drill::verify::ledger::Ledger;
+use crate::drill::verify::proof;
+use crate::drill::verify::watch::{ConditionResult, ConditionWatch};
+use crate::insight;
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView};
+use crate::raft::{EventKind, NodeId, Term};
+
+#[derive(Debug, Default)]
+pub(super) struct StepStats {
+    /// The time at which the step's faults were injected, relative to the start of the drill.
+    started_us: u64,
+    /// The cluster time and the term at which the step's faults were injected.
+    fault: Option<(u64, Term)>,
+    /// The cluster time at which the first election after the faults started.
+    campaign_us: Option<u64>,
+    /// The cluster time at which the first new leader after the faults was elected.
+    elected_us: Option<u64>,
+    /// For each node, samples of the age of its oldest unsynced write.
+    write_waits_us: BTreeMap<NodeId, Vec<u64>>,
+    queue_lengths: Vec<u64>,
+    was_busy: bool,
+    /// The duration of the longest write stall, and the cluster summary at that time.
+    worst: Option<(u64, String)>,
+    /// The lowest, highest and last value of each tracked metric.
+    metrics: Vec<(MetricRef, Option<[Value; 3]>)>,
+    /// The results of the conditions that were being watched when the drill was aborted.
+    aborted_results: Vec<ConditionResult>,
+}
+
+impl StepStats {
+    /// Marks the injection of a step's faults. `view` must be fresh, because it supplies the
+    /// cluster time.
+    pub(super) fn start(&mut self, at_us: u64, view: &ClusterView) {
+        self.started_us = at_us;
+        self.fault = highest_term(view).map(|term| (view.now_us, term));
+        self.campaign_us = None;
+        self.elected_us = None;
+        self.worst = None;
+    }
+
+    pub(super) const fn started_us(&self) -> u64 {
+        self.started_us
+    }
+
+    pub(super) fn observe_event(&mut self, event: &ClusterEvent) {
+        let at_us = event.at_us;
+        let ClusterEventKind::Node { event, .. } = &event.what else { return };
+        let Some((began_us, term)) = self.fault else { return };
+        if at_us < began_us {
+            return;
+        }
+        match event.kind {
+            EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => {
+                self.campaign_us.get_or_insert(at_us);
+            }
+            EventKind::BecameLeader if event.term > term => {
+                self.elected_us.get_or_insert(at_us);
+            }
+            _ => {}
+        }
+    }
+
+    /// Saves the cluster summary if the current write stall is the longest so far.
+    pub(super) fn observe_stall(&mut self, view: &ClusterView) {
+        let verdict = insight::verdict(view);
+        let waited_us = verdict.for_us().unwrap_or(0);
+        let is_worse = self.worst.as_ref().is_none_or(|(worst_us, _)| waited_us >= *worst_us);
+        if !verdict.is_good() && is_worse {
+            self.worst = Some((waited_us, insight::summary(view)));
+        }
+    }
+
+    pub(super) fn observe(&mut self, sample: &Sample<'_>) {
+        let view = sample.view;
+        for node in &view.nodes {
+            let waits_us = node.own.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
+            self.write_waits_us.entry(node.id).or_default().extend(waits_us);
+        }
+        if let Some((queue, is_busy)) = proof::queue(&view) {
+            self.queue_lengths.push(queue);
+            self.was_busy |= is_busy;
+        }
+        for (tracked, range) in &mut self.metrics {
+            let Some(value) = sample.value(tracked.metric, tracked.subject) else { continue };
+            let [lowest, highest, _] = range.unwrap_or([value; 3]);
+            *range = Some([lowest.min(value), highest.max(value), value]);
+        }
+    }
+
+    /// Takes the samples of the leader's queue length, and whether it refused requests as busy.
+    pub(super) fn take_queue_samples(&mut self) -> (Vec<u64>, bool) {
+        (std::mem::take(&mut self.queue_lengths), std::mem::take(&mut self.was_busy))
+    }
+
+    pub(super) fn clear_write_waits(&mut self) {
+        self.write_waits_us.clear();
+    }
+
+    pub(super) fn take_write_waits(&mut self) -> BTreeMap<NodeId, Vec<u64>> {
+        std::mem::take(&mut self.write_waits_us)
+    }
+
+    pub(super) fn take_worst_summary(&mut self) -> Option<String> {
+        self.worst.take().map(|(_, summary)| summary)
+    }
+
+    pub(super) fn set_aborted_results(&mut self, watches: &[ConditionWatch]) {
+        self.aborted_results = watches.iter().map(ConditionWatch::end).collect();
+    }
+
+    pub(super) fn take_aborted_results(&mut self) -> Vec<ConditionResult> {
+        std::mem::take(&mut self.aborted_results)
+    }
+
+    /// Returns the phases of the outage that started at `at_us`, if a new leader was elected.
+    pub(super) fn outage(&self, ledger: &Ledger, at_us: u64, terms: u64) -> Option<Outage> {
+        let ((fault_us, _), elected_us) = self.fault.zip(self.elected_us)?;
+        // In a leadership transfer, the successor starts its election immediately.
+        let campaign_us = self.campaign_us.unwrap_or(elected_us).min(elected_us);
+        let elected_at_us = at_us + elected_us.saturating_sub(fault_us);
+        let (_, first_us) = ledger.writes_between(elected_at_us, u64::MAX);
+        Some(Outage {
+            detect_us: campaign_us.saturating_sub(fault_us),
+            elect_us: elected_us - campaign_us,
+            first_commit_us: first_us?.saturating_sub(elected_at_us),
+            terms,
+        })
+    }
+
+    /// Starts tracking the given metrics, or the write rate and p99 latency if the list is empty.
+    pub(super) fn track_metrics(&mut self, metrics: &[MetricRef]) {
+        let defaults = [Metric::Writes, Metric::P99].map(|metric| MetricRef { metric, subject: None });
+        let metrics = if metrics.is_empty() { &defaults } else { metrics };
+        self.metrics = metrics.iter().map(|metric| (*metric, None)).collect();
+    }
+
+    /// Stops tracking metrics and returns their ranges, with baseline values where available.
+    pub(super) fn take_ranges(&mut self, before: Option<&Baseline>) -> Vec<MetricRange> {
+        let baseline = |metric: Metric| {
+            let us = match metric {
+                Metric::Writes => before.map(|before| before.writes_per_second),
+                Metric::P50 => before.and_then(|before| before.p50_us),
+                Metric::P99 => before.and_then(|before| before.p99_us),
+                _ => None,
+            };
+            us.map_or_else(String::new, |us| format!("; {} before", Value::Number(us).shown(metric.unit())))
+        };
+        let range = |(tracked, range): (MetricRef, Option<[Value; 3]>)| {
+            let unit = tracked.metric.unit();
+            let text = range.map_or_else(
+                || "unknown".to_owned(),
+                |[lowest, highest, last]| {
+                    let [lowest, highest, last] = [lowest, highest, last].map(|value| value.shown(unit));
+                    if lowest == highest { last } else { format!("{lowest} to {highest}, {last} at the end") }
+                },
+            );
+            let [lowest, highest, last] = range.map_or([None; 3], |range| range.map(Some));
+            MetricRange { metric: tracked.to_string(), lowest, highest, last, text: text + &baseline(tracked.metric) }
+        };
+        std::mem::take(&mut self.metrics).into_iter().map(range).collect()
+    }
+}

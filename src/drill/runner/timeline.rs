@@ -1,0 +1,106 @@
+//! Records the course of a drill for its report and for replay.
+
+use std::sync::Mutex;
+
+use crate::drill::report::{DrillReport, LeaderChange, TimelineEvent};
+use crate::drill::verify::evaluate::{Sample, highest_term, majority_leader};
+use crate::model::{ClusterEvent, ClusterView};
+use crate::raft::{NodeId, Term};
+use crate::recording::{Record, SessionRecorder};
+use crate::util::sync::lock;
+use crate::util::units::duration;
+
+/// The maximum number of events, and of leader changes, in a report.
+const MAX_ENTRIES: usize = 500;
+
+pub(super) struct Timeline<'a> {
+    output: &'a mut (dyn FnMut(&str) + Send),
+    recorder: Option<&'a Mutex<SessionRecorder>>,
+    /// The version of the last view in the recording.
+    recorded_version: u64,
+    events: Vec<TimelineEvent>,
+    /// The leader and term that were last announced in an event.
+    announced_leader: Option<(NodeId, Option<Term>)>,
+    leaders: Vec<LeaderChange>,
+    /// The leader and highest term of the last entry in `leaders`.
+    last_change: Option<(Option<NodeId>, Option<Term>)>,
+}
+
+impl<'a> Timeline<'a> {
+    pub(super) fn new(output: &'a mut (dyn FnMut(&str) + Send), recorder: Option<&'a Mutex<SessionRecorder>>) -> Self {
+        Self {
+            output,
+            recorder,
+            recorded_version: 0,
+            events: Vec::new(),
+            announced_leader: None,
+            leaders: Vec::new(),
+            last_change: None,
+        }
+    }
+
+    pub(super) fn push(&mut self, at_us: u64, text: &str) {
+        if self.events.len() < MAX_ENTRIES {
+            self.events.push(TimelineEvent { at_us, text: text.to_owned() });
+        }
+    }
+
+    pub(super) fn print(&mut self, at_us: u64, text: &str) {
+        (self.output)(&format!("{:>7} {text}", duration(at_us)));
+    }
+
+    pub(super) fn copy_to(&self, report: &mut DrillReport) {
+        report.timeline.clone_from(&self.events);
+        report.leaders.clone_from(&self.leaders);
+    }
+
+    /// Records a change of leader or term for the chart.
+    pub(super) fn observe(&mut self, sample: &Sample<'_>) {
+        let now = (majority_leader(sample.view).map(|leader| leader.id), highest_term(sample.view));
+        if self.last_change != Some(now) && self.leaders.len() < MAX_ENTRIES {
+            self.last_change = Some(now);
+            let leader = now.0.map(|node| node.to_string());
+            let term = now.1.map(|term| term.0);
+            self.leaders.push(LeaderChange { at_us: sample.at_us, leader, term });
+        }
+    }
+
+    /// Returns the text of an event if the leader has changed since the previous call.
+    pub(super) fn describe_leader_change(&mut self, view: &ClusterView) -> Option<String> {
+        let leader = majority_leader(view).map(|leader| (leader.id, leader.term));
+        if leader == self.announced_leader {
+            return None;
+        }
+        self.announced_leader = leader;
+        let text = match leader {
+            Some((leader, Some(term))) => format!("{leader} leads term {term}"),
+            Some((leader, None)) => format!("{leader} leads"),
+            None => "no leader with a majority".to_owned(),
+        };
+        Some(text)
+    }
+
+    pub(super) fn record_event(&self, at_us: u64, event: &ClusterEvent) {
+        self.record(at_us, || Record::Event(event.clone()));
+    }
+
+    /// Adds a view to the recording, unless it is unchanged.
+    pub(super) fn record_view(&mut self, at_us: u64, view: &ClusterView) {
+        if self.recorded_version != view.version {
+            self.record(at_us, || Record::View(Box::new(view.clone())));
+            self.recorded_version = view.version;
+        }
+    }
+
+    /// Adds an operation to the recording, so that `export --script` can reproduce it.
+    pub(super) fn record_operation(&self, at_us: u64, text: &str, before: &ClusterView) {
+        let line = format!("$ {text}: run by the drill");
+        self.record(at_us, || Record::Answer { at_us: before.now_us + 1, line, is_good: true, is_milestone: false });
+    }
+
+    fn record(&self, at_us: u64, record: impl FnOnce() -> Record) {
+        if let Some(recorder) = self.recorder {
+            lock(recorder).record(at_us / 1_000, record());
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The built-in drills and suites. Each drill is an ordinary drill file.
+
+/// The name and TOML source of each built-in drill.
+pub const DRILLS: &[(&str, &str)] = &[
+    ("kill-leader", include_str!("catalog/kill-leader.toml")),
+    ("kill-follower", include_str!("catalog/kill-follower.toml")),
+    ("freeze-leader", include_str!("catalog/freeze-leader.toml")),
+    ("isolate-leader", include_str!("catalog/isolate-leader.toml")),
+    ("isolate-follower", include_str!("catalog/isolate-follower.toml")),
+    ("cut-one-follower", include_str!("catalog/cut-one-follower.toml")),
+    ("one-way-link", include_str!("catalog/one-way-link.toml")),
+    ("lose-majority", include_str!("catalog/lose-majority.toml")),
+    ("minority-writes", include_str!("catalog/minority-writes.toml")),
+    ("bridge", include_str!("catalog/bridge.toml")),
+    ("ring", include_str!("catalog/ring.toml")),
+    ("far-leader", include_str!("catalog/far-leader.toml")),
+    ("bad-network", include_str!("catalog/bad-network.toml")),
+    ("slow-disk", include_str!("catalog/slow-disk.toml")),
+    ("full-disk", include_str!("catalog/full-disk.toml")),
+    ("flipped-byte", include_str!("catalog/flipped-byte.toml")),
+    ("wrong-clocks", include_str!("catalog/wrong-clocks.toml")),
+    ("replace-member", include_str!("catalog/replace-member.toml")),
+    ("rolling-restart", include_str!("catalog/rolling-restart.toml")),
+    ("overload", include_str!("catalog/overload.toml")),
+];
+
+/// A named list of drills.
+#[derive(Clone, Copy, Debug)]
+pub struct Suite {
+    pub name: &'static str,
+    /// The description shown in the list of suites.
+    pub about: &'static str,
+    /// The names of the drills, in the order in which they run.
+    pub drills: &'static [&'static str],
+    /// Whether each step waits for Enter, so that the user can predict the result.
+    pub pauses: bool,
+}
+
+/// The built-in suites.
+pub const SUITES: &[Suite] = &[
+    Suite {
+        name: "quick",
+        about: "five drills that every cluster should pass, in a minute",
+        drills: &["kill-leader", "kill-follower", "isolate-leader", "isolate-follower", "one-way-link"],
+        pauses: false,
+    },
+    Suite {
+        name: "resilience",
+        about: "all drills; needs --simulated or --processes",
+        drills: &[
+            "kill-leader",
+            "kill-follower",
+            "freeze-leader",
+            "isolate-leader",
+            "isolate-follower",
+            "cut-one-follower",
+            "one-way-link",
+            "lose-majority",
+            "minority-writes",
+            "bridge",
+            "ring",
+            "far-leader",
+            "bad-network",
+            "slow-disk",
+            "full-disk",
+            "flipped-byte",
+            "wrong-clocks",
+            "replace-member",
+            "rolling-restart",
+            "overload",
+        ],
+        pauses: false,
+    },
+    Suite {
+        name: "teach",
+        about: "six drills that show how Raft works; each step waits for Enter so you can predict the result",
+        drills: &[
+            "kill-leader",
+            "isolate-leader",
+            "isolate-follower",
+            "lose-majority",
+            "minority-writes",
+            "one-way-link",
+        ],
+        pauses: true,
+    },
+];
+
+/// Returns the TOML source of a built-in drill.
+#[must_use]
+pub fn text(name: &str) -> Option<&'static str> {
+    DRILLS.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
+}
+
+/// Looks up a built-in suite by name.
+#[must_use]
+pub fn suite(name: &str) -> Option<&'static Suite> {
+    SUITES.iter().find(|suite| suite.name == name)
+}

@@ -1,0 +1,79 @@
+//! Replaces role names with node ids in operations such as `cut follower>leader`.
+//!
+//! `leader` is the leader at the start of the step. `follower`, `follower2` and so on are the other
+//! running voters, in order of id starting after the leader. `new` is the id after the highest
+//! member id.
+
+use crate::drill::verify::evaluate::majority_leader;
+use crate::model::ClusterView;
+use crate::raft::NodeId;
+use crate::util::text::sanitize_str;
+
+/// No node has the requested role.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct UnresolvedRole(pub String);
+
+/// Returns the leader and then the followers, or an empty list if no leader has a majority.
+#[must_use]
+pub fn roles(view: &ClusterView) -> Vec<NodeId> {
+    let Some(leader) = majority_leader(view) else { return Vec::new() };
+    let others = |node: &&crate::model::NodeView| node.id != leader.id && node.is_running() && !node.is_learner;
+    let mut followers: Vec<_> = view.nodes.iter().filter(others).map(|node| node.id).collect();
+    followers.sort_by_key(|node| (*node < leader.id, *node));
+    [vec![leader.id], followers].concat()
+}
+
+/// Returns the id to use for a new member.
+#[must_use]
+pub fn new_node(members: &[NodeId]) -> NodeId {
+    NodeId(members.iter().map(|node| node.0).max().unwrap_or(0) + 1)
+}
+
+/// Replaces the role names in `text` with node ids. `roles` lists the leader first.
+pub fn fill(text: &str, roles: &[NodeId], new: NodeId) -> Result<String, UnresolvedRole> {
+    // In `wait leader`, the word `leader` is a keyword and not a role.
+    let lower = text.to_ascii_lowercase();
+    let mut words = lower.split_whitespace();
+    let verb = words.next();
+    if (verb, words.next()) == (Some("wait"), Some("leader")) {
+        return Ok(text.to_owned());
+    }
+    replace_words(text, |word| {
+        // Keys and values are case-sensitive.
+        let word = if matches!(verb, Some("submit" | "read")) { word } else { &word.to_ascii_lowercase() };
+        if word == "new" {
+            return Ok(Some(new));
+        }
+        let index = match word.strip_prefix("follower") {
+            Some("") => Some(1),
+            Some(number) => number.parse::<usize>().ok().filter(|number| *number > 0),
+            None if word == "leader" => Some(0),
+            None => None,
+        };
+        let Some(index) = index else { return Ok(None) };
+        let missing = || UnresolvedRole(format!("there is no {word}: {} nodes are up", roles.len()));
+        roles.get(index).copied().map(Some).ok_or_else(missing)
+    })
+    .map_err(|UnresolvedRole(reason)| UnresolvedRole(format!("`{}`: {reason}", sanitize_str(text))))
+}
+
+/// Replaces each word of `text` for which `node` returns a node id.
+pub fn replace_words<E>(text: &str, node: impl Fn(&str) -> Result<Option<NodeId>, E>) -> Result<String, E> {
+    let mut filled = String::new();
+    let mut rest = text;
+    while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
+        let (between, word) = rest.split_at(start);
+        let end = word.find(|c: char| !c.is_ascii_alphanumeric() && c != '-').unwrap_or(word.len());
+        let (word, after) = word.split_at(end);
+        filled.push_str(between);
+        match node(word)? {
+            // Use the numeric id, because a member of an external engine can have any name.
+            Some(node) => filled.extend(["n", &node.0.to_string()]),
+            None => filled.push_str(word),
+        }
+        rest = after;
+    }
+    filled.push_str(rest);
+    Ok(filled)
+}

@@ -1,0 +1,113 @@
+//! Sample drill reports for tests.
+
+use crate::drill::report::verdict::DrillVerdict;
+use crate::drill::report::{
+    Advice, AlertReport, Baseline, DrillReport, ForecastResult, ForecastScore, GuessReport, LeaderChange, MetricRange,
+    Outage, SafetyCoverage, StepForecast, StepReport, TimelineEvent,
+};
+use crate::drill::verify::evaluate::Value;
+use crate::drill::verify::ledger::{ClientTotals, LoadCurve, LoadSlot};
+use crate::drill::verify::proof::FaultProof;
+use crate::drill::verify::watch::{ConditionResult, Ruling};
+
+/// Returns a load curve with a brief outage.
+fn slots() -> Vec<LoadSlot> {
+    let slot = |second: u64| match second {
+        0 | 11 => LoadSlot::default(),
+        3 => LoadSlot { writes: 10, failed: 4, p99_us: Some(700_000) },
+        _ => LoadSlot { writes: 45 + second, failed: 0, p99_us: Some(8_000 + 100 * second) },
+    };
+    (0..12).map(slot).collect()
+}
+
+pub(super) fn condition_result(condition: &str, status: Ruling, seen: &str) -> ConditionResult {
+    ConditionResult { condition: condition.into(), status, seen: seen.into(), after_us: None }
+}
+
+fn forecast(judged: ForecastResult) -> StepForecast {
+    let fault = "crash n1".into();
+    let expected = "another node takes over".into();
+    StepForecast { fault, expected, judged, came: "n2 took over".into() }
+}
+
+pub(super) fn step(verdict: DrillVerdict) -> StepReport {
+    let status = if verdict == DrillVerdict::Held { Ruling::Held } else { Ruling::Failed };
+    StepReport {
+        note: "kill <whoever> leads".into(),
+        targets: vec!["n1".into()],
+        verdict,
+        reason: "as expected".into(),
+        faults: vec!["crash n1".into()],
+        at_us: 3_000_000,
+        lasted_us: 5_000_000,
+        proof: Some(FaultProof { proved: true, evidence: "n1 was down".into() }),
+        expect: vec![condition_result("leaders == 1 within 2s", status, "0 after 2.1s")],
+        after: vec![condition_result("in_sync == all", Ruling::Held, "3 after 800ms")],
+        longest_outage_us: Some(700_000),
+        outage: Some(Outage { detect_us: 400_000, elect_us: 50_000, first_commit_us: 20_000, terms: 1 }),
+        forecasts: vec![forecast(ForecastResult::Right)],
+        metrics: vec![MetricRange {
+            metric: "p99".into(),
+            lowest: Some(Value::Number(9_000)),
+            highest: Some(Value::Number(700_000)),
+            last: Some(Value::Number(12_000)),
+            text: "9.0ms to 700ms, 12ms at the end".into(),
+        }],
+        elections: 1,
+        worst: Some("no leader, 2 of 3 nodes up, writes stalled for 700ms: *nobody* leads".into()),
+    }
+}
+
+pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
+    DrillReport {
+        name: format!("drill | {}", verdict.name()),
+        verdict,
+        reason: "a reason with *stars* & <signs>".into(),
+        hypothesis: "another node leads".into(),
+        why: Some("Does the service survive?".into()),
+        owner: Some("storage team".into()),
+        severity: 3,
+        cluster: "demo".into(),
+        hosting: "in-process",
+        nodes: 3,
+        seed: 7,
+        at: Some("2026-01-01T12:00:00.000Z".into()),
+        took_us: 12_345_678,
+        baseline: Some(Baseline { writes_per_second: 50, p50_us: Some(2_000), p99_us: Some(9_000) }),
+        steady_before: vec![condition_result("leaders == 1", Ruling::Held, "1")],
+        steps: vec![step(verdict)],
+        steady_after: vec![condition_result(
+            "leaders == 1",
+            if verdict == DrillVerdict::Broke { Ruling::Failed } else { Ruling::Held },
+            "1",
+        )],
+        clients: ClientTotals { ok: 500, failed: 1, unknown: 2, stale_reads: 0, lost_writes: 0 },
+        linearizable: Some(verdict != DrillVerdict::Violated),
+        forecasts: ForecastScore { right: 1, wrong: 0, undecided: 0 },
+        rules: Some(SafetyCoverage { checks: 12_345, covered: 3, members: 3 }),
+        guess: (verdict == DrillVerdict::Held).then(|| GuessReport {
+            question: "Who leads in 2 s?".into(),
+            answer: "n2; elections == 1; outage < 100ms".into(),
+            judged: vec![
+                condition_result("elections == 1", Ruling::Held, "1"),
+                condition_result("outage < 100ms", Ruling::Failed, "700ms"),
+            ],
+        }),
+        alert: Some(AlertReport {
+            run: "raft-tui check --expect 3".into(),
+            within_us: 10_000_000,
+            after_us: (verdict != DrillVerdict::Broke).then_some(1_200_000),
+            output: (verdict != DrillVerdict::Broke).then(|| "CRITICAL <no leader>".into()),
+        }),
+        leaders: vec![
+            LeaderChange { at_us: 400_000, leader: Some("n1".into()), term: Some(1) },
+            LeaderChange { at_us: 3_000_000, leader: None, term: Some(1) },
+            LeaderChange { at_us: 3_700_000, leader: Some("n2".into()), term: Some(2) },
+        ],
+        load: LoadCurve { every_us: 1_000_000, slots: slots() },
+        timeline: vec![TimelineEvent { at_us: 3_000_000, text: "crash n1".into() }],
+        advice: vec![Advice { rule: "even-voters", evidence: "4 voters need 3".into(), advice: "add one".into() }],
+        recording: None,
+        notes: Vec::new(),
+    }
+}

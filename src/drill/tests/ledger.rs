@@ -1,0 +1,139 @@
+//! Tests the ledger of client operations and its compact history.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::check::clients::check_history;
+use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
+use crate::drill::verify::key_history::check_all;
+use crate::drill::verify::ledger::{ClientRequest, Ledger};
+use crate::raft::Term;
+use crate::raft::rng::Rng;
+
+const CLIENTS: usize = 3;
+
+/// Simulates a store that sometimes loses replies, refuses requests or returns wrong values.
+fn respond(store: &mut BTreeMap<Bytes, Vec<Bytes>>, sent: ClientRequest, rng: &mut Rng) -> HistoryEvent {
+    if rng.below(20) == 0 {
+        return HistoryEvent::Fail { reason: "refused".into() };
+    }
+    let versions = store.entry(sent.key).or_default();
+    let result = match (sent.call, rng.below(1_500)) {
+        (Call::Set(value), _) => {
+            versions.push(value);
+            CallResult::Done
+        }
+        (_, 0) => CallResult::Value(versions.first().cloned()),
+        (_, 1) => CallResult::Value(versions.last().map(|number| [b"0", &number[..]].concat().into())),
+        _ => CallResult::Value(versions.last().cloned()),
+    };
+    if rng.below(100) == 0 {
+        HistoryEvent::Info { reason: "timeout".into() }
+    } else {
+        HistoryEvent::Ok { result, term: None, index: None }
+    }
+}
+
+/// Runs overlapping clients through several keys each. Some operations are still open at the end.
+fn run(seed: u64) -> (Ledger, Vec<HistoryRecord>) {
+    let mut ledger = Ledger::new(CLIENTS, "a drill", 7, seed);
+    let mut recorder = Recorder::new();
+    let mut rng = Rng::new(seed);
+    let mut store = BTreeMap::new();
+    let mut records = Vec::new();
+    let mut open: BTreeMap<_, Option<ClientRequest>> = (0..CLIENTS).map(|_| (recorder.add_client(), None)).collect();
+    for now in 0..2_000 {
+        let client = rng.below(CLIENTS as u64) as usize;
+        let slot = open.get_mut(&client).expect("the client should be registered");
+        if let Some(sent) = slot.take() {
+            let op = sent.op;
+            let event = respond(&mut store, sent, &mut rng);
+            records.extend(recorder.end(now, op, event.clone()));
+            ledger.end(op, now, event);
+        } else {
+            let sent = slot.insert(ledger.begin(client, now, now).expect("the client should be idle")).clone();
+            records.extend(recorder.invoke(now, client, sent.key, sent.call, None));
+        }
+    }
+    (ledger, records)
+}
+
+#[test]
+fn compact_and_full_history_give_same_result() {
+    let is_violated = |seed: &u64| {
+        let (mut ledger, records) = run(*seed);
+        let expected = check_history(&records).map(|summary| summary.undecided.len());
+        assert_eq!(check_all(ledger.take_histories()), expected, "seed {seed}");
+        expected.is_err()
+    };
+    let violated = (0..40).filter(is_violated).count();
+    assert!((5..35).contains(&violated), "both verdicts must occur, but {violated} of 40 were violations");
+}
+
+#[test]
+fn outage_and_failures_count_from_step_start() {
+    let mut ledger = Ledger::new(1, "a drill", 7, 7);
+    let mut write = |at_us, is_ok, since_us| {
+        for _ in ["write", "read"] {
+            let sent = ledger.begin(0, at_us, at_us).expect("the client should be idle");
+            let ok = HistoryEvent::Ok { result: CallResult::Done, term: None, index: None };
+            ledger.end(sent.op, at_us, if is_ok { ok } else { HistoryEvent::Fail { reason: "refused".into() } });
+        }
+        let metrics = ledger.metrics(since_us, at_us);
+        assert_eq!(metrics, ledger.metrics(since_us, at_us));
+        (metrics.outage_us, metrics.failed_writes)
+    };
+    assert_eq!(write(10, true, 0), (10, 0));
+    assert_eq!(write(50, false, 0), (40, 1));
+    assert_eq!(write(110, true, 0), (100, 1));
+    assert_eq!(write(120, true, 0), (100, 1));
+    assert_eq!(write(130, true, 90), (20, 0));
+    assert_eq!(write(140, false, 0), (100, 2));
+}
+
+/// Completes an operation successfully. A read returns `value`.
+fn answer(ledger: &mut Ledger, sent: &ClientRequest, at_us: u64, value: Option<&str>) {
+    let result = match sent.call {
+        Call::Get => CallResult::Value(value.map(|value| value.to_owned().into())),
+        _ => CallResult::Done,
+    };
+    ledger.end(sent.op, at_us, HistoryEvent::Ok { result, term: Some(Term(1)), index: None });
+}
+
+#[test]
+fn stale_reads_and_lost_writes_are_counted() {
+    let mut ledger = Ledger::new(1, "a drill", 7, 7);
+    let first = ledger.begin(0, 0, 0).expect("the write should start");
+    answer(&mut ledger, &first, 1, None);
+    let read = ledger.begin(0, 2, 2).expect("the read should start");
+    answer(&mut ledger, &read, 3, None);
+    assert_eq!(ledger.totals().stale_reads, 1, "the write was acknowledged before the read began");
+    let second = ledger.begin(0, 4, 4).expect("the write should start");
+    ledger.end(second.op, 5, HistoryEvent::Info { reason: "no answer".into() });
+    let reads = ledger.final_reads(6);
+    // A write with an unknown outcome may have taken effect.
+    ledger.check_final_value(&reads[0].key, Some(&"2".into()));
+    assert_eq!(ledger.totals().lost_writes, 0);
+    ledger.check_final_value(&reads[0].key, None);
+    assert_eq!(ledger.totals().lost_writes, 1);
+}
+
+#[test]
+fn outage_is_longest_gap_between_acknowledged_writes() {
+    let mut ledger = Ledger::new(1, "a drill", 7, 7);
+    for at_us in [0, 100, 900, 1_000] {
+        // Every other operation is a write.
+        for _ in 0..2 {
+            let sent = ledger.begin(0, at_us, at_us).expect("the client should be idle");
+            answer(&mut ledger, &sent, at_us, Some("9"));
+        }
+    }
+    let metrics = ledger.metrics(0, 1_200);
+    assert_eq!(
+        (metrics.outage_us, metrics.writes, metrics.failed_writes),
+        (800, None, 0),
+        "the first window is incomplete"
+    );
+    assert_eq!(ledger.metrics(0, 1_000_500).writes, Some(2), "only those of the last second count");
+}

@@ -1,0 +1,12 @@
+//! Tests for drills and scenes.
+
+mod advice;
+mod fixtures;
+mod ledger;
+mod proof;
+mod real_time;
+mod reports;
+mod scenes;
+mod simulated;
+mod spec;
+mod watch;

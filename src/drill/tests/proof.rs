@@ -1,0 +1,293 @@
+//! Tests the verification of faults.
+
+use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
+use crate::model::{ClusterView, Dropped, PeerTraffic, ProbeCounts, Reach, RunState, Traffic, grammar};
+use crate::raft::{Epoch, NodeId};
+use crate::support::{probes, views};
+
+/// Returns a three-node view in which n1 has received `count` messages from the leader n3.
+fn received(count: u64) -> ClusterView {
+    let mut view = views::healthy(3);
+    for node in &mut view.nodes {
+        let received = if node.id == NodeId(1) { count } else { 0 };
+        let peer = PeerTraffic { id: NodeId(3), bytes: None, received, dropped: Dropped::default() };
+        views::change(node, |native| native.traffic = Some(Traffic { peers: vec![peer], ..Traffic::default() }));
+    }
+    view
+}
+
+fn proof(fault: &str, change: impl FnOnce(&mut Measurements)) -> FaultProof {
+    let members = [1, 2, 3].map(NodeId);
+    let claim = FaultClaim::of(&grammar::parse(fault).expect(fault), &members).expect(fault);
+    let mut measured = Measurements {
+        long_before: take_readings(&received(10)),
+        before: take_readings(&received(50)),
+        early: take_readings(&received(60)),
+        late: take_readings(&received(60)),
+        lasted_us: 4_000_000,
+        after: take_readings(&received(90)),
+        ..Measurements::default()
+    };
+    change(&mut measured);
+    claim.verify(&measured)
+}
+
+#[test]
+fn cut_is_verified_by_receiver_counts() {
+    let silent = proof("cut n3>n1", |_| ());
+    assert!(silent.proved && silent.evidence.contains("had carried 40 messages"), "{silent:?}");
+    let leaks = proof("cut n3>n1", |measured| measured.late = take_readings(&received(61)));
+    assert!(!leaks.proved && leaks.evidence.contains("1 messages from n3 reached n1"), "{leaks:?}");
+    // No message ever went from n1 to n2.
+    let idle = proof("cut n1>n2", |_| ());
+    assert!(!idle.proved && idle.evidence.contains("already idle"), "{idle:?}");
+}
+
+/// Returns a two-node view with the given probe counts and round-trip time on both links.
+fn probed(counts: ProbeCounts, round_trip_us: u64) -> ClusterView {
+    let mut view = views::healthy(2);
+    probes::probe(&mut view);
+    for link in view.nodes.iter_mut().flat_map(|node| &mut node.surroundings.links) {
+        link.counts = counts;
+        link.round_trip_us = Some(round_trip_us);
+    }
+    view
+}
+
+/// Verifies a link fault between n1 and n2, given the probe counts during the fault.
+fn verify_link_fault(fault: &str, counts: ProbeCounts) -> FaultProof {
+    let proof = proof(fault, |measured| {
+        // The baseline traffic is twice the bandwidth limit that the tests use.
+        let before = ProbeCounts { message_bytes: 20_000, ..ProbeCounts::default() };
+        measured.long_before = take_readings(&probed(ProbeCounts::default(), 1_000));
+        measured.before = take_readings(&probed(before, 1_000));
+        measured.before_lasted_us = 1_000_000;
+        measured.early = measured.long_before.clone();
+        measured.late = take_readings(&probed(counts, 1_000));
+    });
+    assert!(["requested", "longer", "limit"].iter().any(|word| proof.evidence.contains(word)), "{proof:?}");
+    proof
+}
+
+#[test]
+fn delay_is_verified_by_round_trip_times() {
+    let taking = |each_us: u64| ProbeCounts { round_trips: 50, round_trips_us: 50 * each_us, ..ProbeCounts::default() };
+    let proved = |each_us| verify_link_fault("delay n1<>n2 100ms jitter 20ms", taking(each_us)).proved;
+    // The delay applies in both directions, so a round trip grows by twice the delay.
+    for (each_us, expected) in
+        [(1_000, false), (101_000, false), (150_000, false), (201_000, true), (241_000, true), (320_000, false)]
+    {
+        assert_eq!(proved(each_us), expected, "{each_us}");
+    }
+    let one_way = verify_link_fault("delay n1>n2 100ms", taking(101_000));
+    assert!(one_way.proved && one_way.evidence.contains("100ms"), "{one_way:?}");
+}
+
+#[test]
+fn link_faults_are_verified_by_probe_counts() {
+    let of = |lost: u64, twice, overtaken| ProbeCounts {
+        sent: 1_000,
+        arrived: 1_000 - lost,
+        duplicated: twice,
+        reordered: overtaken,
+        ..ProbeCounts::default()
+    };
+    for (fault, counts, expected) in [
+        ("loss n1<>n2 10%", of(100, 0, 0), true),
+        ("loss n1<>n2 10%", of(75, 0, 0), true),
+        ("loss n1<>n2 10%", of(50, 0, 0), false),
+        ("loss n1<>n2 10%", of(150, 0, 0), false),
+        ("loss n1<>n2 10%", of(0, 100, 100), false),
+        ("duplicate n1<>n2 10%", of(0, 100, 0), true),
+        ("duplicate n1<>n2 10%", of(0, 10, 0), false),
+        ("reorder n1<>n2 10%", of(0, 0, 60), true),
+        ("reorder n1<>n2 10%", of(100, 100, 5), false),
+        // The byte counts cover four seconds.
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, ..of(0, 0, 0) }, true),
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 80_000, ..of(0, 0, 0) }, false),
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 9_000, ..of(0, 0, 0) }, false),
+        // One probe per second means that the link has no fault and the cluster merely slowed down.
+        ("bandwidth n1<>n2 10kB/s", ProbeCounts { message_bytes: 38_000, sent: 4, ..ProbeCounts::default() }, false),
+        // A loss of one probe in a thousand is indistinguishable from no loss.
+        ("loss n1<>n2 0.1%", of(1, 0, 0), false),
+    ] {
+        let proof = verify_link_fault(fault, counts);
+        assert_eq!(proof.proved, expected, "{fault}: {proof:?}");
+    }
+}
+
+#[test]
+fn bandwidth_limit_is_unverified_under_low_load() {
+    let counted =
+        |message_bytes| take_readings(&probed(ProbeCounts { message_bytes, ..ProbeCounts::default() }, 1_000));
+    let idle = proof("bandwidth n1<>n2 10kB/s", |measured| {
+        measured.long_before = counted(0);
+        measured.before = counted(9_000);
+        measured.before_lasted_us = 1_000_000;
+        measured.early = counted(9_000);
+        measured.late = counted(47_000);
+    });
+    assert!(!idle.proved && idle.evidence.contains("the load is too low"), "{idle:?}");
+}
+
+#[test]
+fn crash_is_verified_by_downtime_and_restart() {
+    let state = |down: bool, epoch: u64| {
+        let mut view = received(0);
+        views::change(&mut view.nodes[0], |native| native.status.epoch = Epoch(epoch));
+        if down {
+            view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+        }
+        take_readings(&view)
+    };
+    let crash = |down, epoch| {
+        proof("crash n1", |measured| {
+            measured.before = state(false, 1);
+            measured.late = state(down, 1);
+            measured.after = state(false, epoch);
+        })
+    };
+    assert!(crash(true, 2).proved);
+    assert!(!crash(false, 1).proved, "it never went down");
+    assert!(!crash(true, 1).proved, "the node never restarted");
+}
+
+#[test]
+fn pause_is_verified_by_missing_reports() {
+    let pause = |age_us| {
+        proof("pause n1", |measured| {
+            let mut view = received(0);
+            view.nodes[0].reach = Some(Reach { age_us: Some(age_us), ..Reach::default() });
+            measured.late = take_readings(&view);
+        })
+    };
+    assert!(pause(3_900_000).proved);
+    assert!(!pause(40_000).proved, "it still reports");
+}
+
+#[test]
+fn slow_disk_is_verified_by_median_write_wait() {
+    let slow = |waits: &[u64]| {
+        proof("slow-disk n1 80ms", |measured| {
+            measured.write_waits_us.insert(NodeId(1), waits.to_vec());
+        })
+    };
+    assert!(slow(&[0, 40_000, 70_000, 30_000, 90_000]).proved);
+    // A single stall does not prove that the disk is slow.
+    assert!(!slow(&[0, 0, 900_000, 0, 1_000]).proved && !slow(&[]).proved);
+}
+
+#[test]
+fn link_fault_counts_as_healed_when_probes_recover() {
+    let remains = |fault: &str, since: ProbeCounts, round_trip_us: u64| {
+        let claim = FaultClaim::of(&grammar::parse(fault).expect(fault), &[1, 2].map(NodeId)).expect(fault);
+        let mut before = probed(ProbeCounts::default(), 1_000);
+        for node in &mut before.nodes {
+            node.surroundings.links.iter_mut().for_each(|link| link.heard_at_us = Some(node.reported_us));
+        }
+        let early = probed(ProbeCounts::default(), 1_000);
+        let late = probed(since, round_trip_us);
+        let before = take_readings(&before);
+        let early = take_readings(&early);
+        let late = take_readings(&late);
+        claim.remains(&Measurements { before, early, late, lasted_us: 1_500_000, ..Measurements::default() })
+    };
+    let probes = |sent, arrived| ProbeCounts { sent, arrived, ..ProbeCounts::default() };
+    for (fault, since, round_trip_us, expected) in [
+        ("cut n1<>n2", probes(2, 2), 1_000, None),
+        ("cut n1<>n2", probes(1, 0), 1_000, Some("no probe from")),
+        ("loss n1<>n2 10%", probes(2, 1), 1_000, None),
+        ("loss n1<>n2 10%", probes(30, 27), 1_000, Some("still probed at the rate used during faults")),
+        ("delay n1<>n2 100ms", probes(2, 2), 3_000, None),
+        ("delay n1<>n2 100ms", probes(2, 2), 201_000, Some("still took 200ms longer")),
+    ] {
+        let still = remains(fault, since, round_trip_us);
+        let is_right = match expected {
+            None => still.is_none(),
+            Some(expected) => still.as_ref().is_some_and(|reason| reason.contains(expected)),
+        };
+        assert!(is_right, "{fault}: {still:?}");
+    }
+}
+
+/// Returns a three-node view in which the first node's clock reads `clock_us`.
+fn with_clock(clock_us: u64) -> ClusterView {
+    let mut view = views::healthy(3);
+    view.nodes[0].reported_us = clock_us;
+    view
+}
+
+#[test]
+fn clock_skew_is_verified_by_reported_time() {
+    for (fault, shown_us, expected) in [
+        ("skew-clock n1 2", 8_000_000, true),
+        ("skew-clock n1 2", 8_900_000, true),
+        ("skew-clock n1 2", 4_000_000, false),
+        ("skew-clock n1 1/2", 2_000_000, true),
+        ("skew-clock n1 1/2", 4_000_000, false),
+        // A normal clock is within 15% of this rate, but must not count as skewed.
+        ("skew-clock n1 1.1", 4_000_000, false),
+    ] {
+        let proof = proof(fault, |measured| {
+            measured.early = take_readings(&with_clock(1_000));
+            measured.late = take_readings(&with_clock(1_000 + shown_us));
+            measured.cluster_us = 4_000_000;
+        });
+        assert_eq!(proof.proved, expected, "{fault} {shown_us}: {proof:?}");
+    }
+}
+
+#[test]
+fn flipped_byte_is_verified_by_startup_note() {
+    let started = |epoch: u64, notes: &[&str]| {
+        let mut view = views::healthy(3);
+        views::change(&mut view.nodes[0], |native| {
+            native.status.epoch = Epoch(epoch);
+            native.notes = notes.iter().map(|note| (*note).to_owned()).collect();
+        });
+        take_readings(&view)
+    };
+    let unclean = "the node did not close its store when it last stopped";
+    let verify = |epoch, notes: &[&str]| {
+        proof("flip-byte n1 log", |measured| {
+            measured.before = started(1, &[]);
+            measured.after = started(epoch, notes);
+        })
+    };
+    assert!(verify(2, &[unclean, "the log is damaged: the chain breaks"]).proved);
+    assert!(!verify(2, &[unclean]).proved, "a crash alone is not damage");
+    assert!(!verify(1, &["the log is damaged: the chain breaks"]).proved, "that was known before");
+}
+
+#[test]
+fn overload_is_verified_by_queued_or_refused_requests() {
+    let overloaded = |before: &[u64], during: &[u64], was_busy| {
+        let measured = Measurements { queues: [before.to_vec(), during.to_vec()], was_busy, ..Measurements::default() };
+        FaultClaim::Overload.verify(&measured).proved
+    };
+    assert!(overloaded(&[0, 0, 1], &[0, 20, 30], false));
+    assert!(!overloaded(&[0, 0, 1], &[0, 0, 30], false), "a brief spike is not an overload");
+    assert!(!overloaded(&[8, 8, 8], &[9, 19, 30], false), "nearly as many waited before");
+    assert!(overloaded(&[0], &[0], true), "it refused some");
+    assert!(!overloaded(&[], &[], false));
+}
+
+#[test]
+fn crash_of_removed_node_is_verified_without_restart() {
+    let down = |is_down: bool| {
+        let mut view = views::healthy(3);
+        if is_down {
+            view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+        }
+        take_readings(&view)
+    };
+    let removed = |is_down| {
+        proof("crash n1", |measured| {
+            measured.early = down(is_down);
+            measured.late.remove(&NodeId(1));
+            measured.after.remove(&NodeId(1));
+        })
+    };
+    assert!(removed(true).proved && removed(true).evidence.contains("until it was removed"));
+    assert!(!removed(false).proved, "it was removed while it ran");
+}

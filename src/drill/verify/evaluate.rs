@@ -1,0 +1,261 @@
+//! Evaluates the conditions of drills and scenes against one sample of the cluster.
+//!
+//! An unknown metric is `None`, never zero. A comparison with an unknown metric is neither true nor
+//! false.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::ledger::ClientMetrics;
+use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand, Subject};
+use crate::drill::spec::probe::ProbeName;
+use crate::insight::logs::{Cell, cell};
+use crate::insight::{self, Hold, Presence};
+use crate::model::target::Target;
+use crate::model::{ClusterView, NodeView, Topic};
+use crate::raft::event::ProgressMode;
+use crate::raft::{Index, NodeId, Role, Term};
+use crate::util::units;
+
+/// The number of committed entries that a node may lack and still count as in sync. Some entries
+/// are always in flight under load.
+const MAX_IN_SYNC_LAG: u64 = 100;
+
+/// The value of a metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(untagged)]
+pub enum Value {
+    /// A number in the unit of the metric.
+    Number(u64),
+    Word(&'static str),
+}
+
+impl Value {
+    /// Formats a measured value for display, with rounding.
+    #[must_use]
+    pub fn shown(self, unit: MetricUnit) -> String {
+        match (self, unit) {
+            (Self::Number(us), MetricUnit::Time) => units::duration(us),
+            (Self::Number(bytes), MetricUnit::Bytes) => units::size(bytes),
+            (Self::Number(per_million), MetricUnit::Percent) => format!("{:.1}%", per_million as f64 / 1e4),
+            (value, unit) => value.text(unit),
+        }
+    }
+
+    /// Formats the value exactly, in the syntax of a condition.
+    #[must_use]
+    pub fn text(self, unit: MetricUnit) -> String {
+        match (self, unit) {
+            (Self::Word(word), _) => word.to_owned(),
+            (Self::Number(us), MetricUnit::Time) => units::exact_duration(us),
+            (Self::Number(bytes), MetricUnit::Bytes) => crate::model::values::print_size(bytes),
+            (Self::Number(per_million), MetricUnit::Percent) => {
+                crate::model::values::print_chance(u32::try_from(per_million).unwrap_or(u32::MAX))
+            }
+            (Self::Number(node), MetricUnit::Node) => NodeId(node).to_string(),
+            (Self::Number(number), MetricUnit::Count | MetricUnit::Nodes | MetricUnit::Word(_)) => number.to_string(),
+        }
+    }
+}
+
+/// The state of the current step that conditions can refer to.
+#[derive(Clone, Debug, Default)]
+pub struct StepContext {
+    /// The nodes that the step's faults target.
+    pub targets: Vec<NodeId>,
+    /// The highest term at the start of the step.
+    pub term_before: Option<Term>,
+    /// Whether each probe was ok, if it has a current result.
+    pub probes: BTreeMap<ProbeName, bool>,
+}
+
+/// The state of the cluster and of the drill's clients at one point in time.
+#[derive(Clone, Copy, Debug)]
+pub struct Sample<'a> {
+    /// The time since the drill started.
+    pub at_us: u64,
+    pub view: &'a ClusterView,
+    /// The client metrics, or `None` in a scene, which has no clients.
+    pub clients: Option<&'a ClientMetrics>,
+    pub step: &'a StepContext,
+}
+
+/// Returns the highest term that any node reports.
+#[must_use]
+pub fn highest_term(view: &ClusterView) -> Option<Term> {
+    view.nodes.iter().filter_map(|node| node.term).max()
+}
+
+/// Returns the leader that a majority follows.
+#[must_use]
+pub fn majority_leader(view: &ClusterView) -> Option<&NodeView> {
+    let leaders = view.self_declared_leaders();
+    leaders.into_iter().find(|leader| view.believers(leader) >= view.quorum())
+}
+
+fn in_sync(view: &ClusterView) -> usize {
+    let Some(leader) = majority_leader(view) else { return 0 };
+    let commit = leader.commit.unwrap_or_default().0;
+    let has_log = |node: &&NodeView| {
+        node.id == leader.id
+            || leader.follower(node.id).is_some_and(|follower| {
+                follower.mode.is_none_or(|mode| mode == ProgressMode::Replicate)
+                    && follower
+                        .match_index
+                        .is_some_and(|last_index| commit.saturating_sub(last_index.0) <= MAX_IN_SYNC_LAG)
+                    && insight::presence(view, node) == Presence::Up
+            })
+    };
+    view.nodes.iter().filter(has_log).count()
+}
+
+/// Returns the keyword for the reason that `node` is blocked.
+fn block_reason(view: &ClusterView, node: NodeId) -> &'static str {
+    let explanation = insight::answer(view, Topic::Node(Target::Node(node)));
+    let mut missing = explanation.reason.missing().iter();
+    match missing.find(|(held, _)| *held == node).map(|(_, hold)| hold) {
+        None => "nothing",
+        Some(Hold::Cut { from, .. }) if *from == node => "cut-from-it",
+        Some(Hold::Cut { .. }) => "cut-to-it",
+        Some(hold) => hold.name(),
+    }
+}
+
+/// A test of a log entry's state. The argument is `None` if the log lacks the entry.
+pub(crate) type EntryTest = fn(Option<Cell>) -> bool;
+
+/// A statement about the cluster: a drill condition, or one of the forms that only scenes use.
+pub(crate) enum Fact {
+    /// `Rome is conflicting on n1 n2`. An empty list of nodes means all running nodes.
+    Entry {
+        value: String,
+        test: EntryTest,
+        nodes: Vec<NodeId>,
+    },
+    /// `n2 last_index 2 votes`
+    Votes(NodeId, usize),
+    /// `n4 voted for n2`
+    VotedFor(NodeId, NodeId),
+    /// `n3 last_index a snapshot`
+    HasSnapshot(NodeId),
+    /// `n3 is removed`
+    Removed(NodeId),
+    /// `n1 reaches n2`, `n1 cannot reach n3`
+    Reaches(NodeId, NodeId, bool),
+    /// `the answer last_index Oslo`
+    Answer(String),
+    Condition(DrillCondition),
+}
+
+impl Sample<'_> {
+    /// Returns whether `condition` is true, and the metric's value. Returns `None` if either side
+    /// of the comparison is unknown.
+    pub fn evaluate(&self, condition: &DrillCondition) -> Option<(bool, Value)> {
+        let value = self.value(condition.metric, condition.subject)?;
+        let operand = match condition.operand {
+            Operand::Number(number) => Value::Number(number),
+            Operand::All => Value::Number(self.view.nodes.len() as u64),
+            Operand::Majority => Value::Number(self.view.quorum() as u64),
+            Operand::TermBefore(more) => Value::Number(self.step.term_before?.0.saturating_add(more)),
+            Operand::Word(word) => Value::Word(word),
+            Operand::Node(subject) => Value::Number(self.node(subject)?.0),
+        };
+        Some((condition.comparison.holds(value.cmp(&operand)), value))
+    }
+
+    /// Returns whether `fact` is true, or `None` if it needs log entries that no node reports.
+    /// Entries up to `since` are ignored. `answer` is the response to the last operation.
+    pub(crate) fn evaluate_fact(&self, fact: &Fact, since: Index, answer: &str) -> Option<bool> {
+        let view = self.view;
+        Some(match fact {
+            Fact::Entry { value, test, nodes } => {
+                let state = |node: &NodeView| {
+                    let mut entries = node.tail.iter().filter(|entry| entry.position.index > since);
+                    let entry = entries.rfind(|entry| entry.content.value() == Some(value))?;
+                    Some(cell(node, view.leader(), entry.position.index))
+                };
+                let is_selected =
+                    |node: &&NodeView| nodes.contains(&node.id) || (nodes.is_empty() && node.is_running());
+                view.nodes.iter().find(|node| node.is_running() && !node.tail.is_empty())?;
+                view.nodes.iter().filter(is_selected).all(|node| test(state(node)))
+            }
+            Fact::Votes(id, count) => view
+                .node(*id)
+                .and_then(NodeView::status)
+                .is_some_and(|status| status.role == Role::Candidate && status.votes.len() == *count),
+            Fact::VotedFor(voter, candidate) => {
+                view.node(*voter).is_some_and(|node| node.voted_for == Some(*candidate))
+            }
+            Fact::HasSnapshot(id) => {
+                view.node(*id).and_then(NodeView::status).is_some_and(|status| status.snapshot > since)
+            }
+            Fact::Removed(id) => view.members.has_removed(*id) && !view.members.is_joint(),
+            Fact::Reaches(from, to, expected) => {
+                let both_run = [from, to].iter().all(|id| view.node(**id).is_some_and(NodeView::is_running));
+                (both_run && view.are_connected(*from, *to)) == *expected
+            }
+            Fact::Answer(word) => answer.contains(word),
+            Fact::Condition(condition) => self.evaluate(condition).is_some_and(|(holds, _)| holds),
+        })
+    }
+
+    /// Resolves a subject to a node id.
+    #[must_use]
+    pub fn node(&self, subject: Subject) -> Option<NodeId> {
+        match subject {
+            Subject::Node(node) => Some(node),
+            Subject::Probe(_) => None,
+            Subject::Target => self.step.targets.first().copied(),
+            Subject::Leader => majority_leader(self.view).map(|leader| leader.id),
+        }
+    }
+
+    /// Returns the value of a metric, or `None` if it is unknown.
+    #[must_use]
+    pub fn value(&self, metric: Metric, subject: Option<Subject>) -> Option<Value> {
+        let Self { view, clients, step, .. } = *self;
+        if let Some(Subject::Probe(name)) = subject {
+            return Some(Value::Word(if *step.probes.get(&name)? { "ok" } else { "failed" }));
+        }
+        // If no node is reachable, all metrics are unknown, unless every node is known to be down.
+        let has_crashed = |node: &NodeView| matches!(node.run_state, crate::model::RunState::Crashed { .. });
+        let up = insight::up(view)
+            .or_else(|| (!view.nodes.is_empty() && view.nodes.iter().all(has_crashed)).then_some(0))?;
+        let node = || view.node(self.node(subject?)?);
+        let number = match metric {
+            Metric::Leaders => u64::from(majority_leader(view).is_some()),
+            Metric::Claimants => view.self_declared_leaders().len() as u64,
+            Metric::Leader => majority_leader(view)?.id.0,
+            Metric::Term => highest_term(view)?.0,
+            Metric::Elections => highest_term(view)?.0.saturating_sub(step.term_before?.0),
+            Metric::Commit => view.nodes.iter().filter_map(|node| node.commit).max()?.0,
+            Metric::Up => up as u64,
+            Metric::InSync => in_sync(view) as u64,
+            Metric::Lag => view.lag(node()?)?,
+            Metric::Role => return node()?.role_name().map(Value::Word),
+            Metric::Presence => return Some(Value::Word(insight::presence(view, node()?).name())),
+            Metric::Why => return Some(Value::Word(block_reason(view, node()?.id))),
+            Metric::Writes => clients?.writes?,
+            Metric::WritesOk => clients?.writes_ok?,
+            Metric::ReadsOk => clients?.reads_ok?,
+            Metric::P50 => clients?.p50_us?,
+            Metric::P99 => clients?.p99_us?,
+            Metric::Outage => clients?.outage_us,
+            Metric::FailedWrites => clients?.failed_writes,
+            Metric::TargetWrites => clients?.target_writes?,
+            Metric::StaleReads => clients?.stale_reads,
+            Metric::DiskFree => view.nodes.iter().filter_map(|node| Some(node.surroundings.disk?.free_bytes)).min()?,
+            Metric::Uncommitted => {
+                let commit = view.nodes.iter().filter_map(|node| node.commit).max()?;
+                node()?.last?.index.0.saturating_sub(commit.0)
+            }
+            Metric::Probe => return None,
+            Metric::Pruned => {
+                let last_index = node()?.last?.index.0;
+                majority_leader(view)?.first_index?.0.saturating_sub(last_index + 1)
+            }
+        };
+        Some(Value::Number(number))
+    }
+}

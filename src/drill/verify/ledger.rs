@@ -1,0 +1,456 @@
+//! Chooses the operations of a drill's clients and records their outcomes.
+//!
+//! Each client writes increasing numbers to its own key and reads the keys of all clients, so stale
+//! reads and lost writes can be detected without a search. The full history is also kept for the
+//! linearizability check. An operation without a response counts as unknown, not as failed.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use super::key_history::KeyHistory;
+use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
+use crate::raft::rng::Rng;
+
+/// The prefix of every key that drills write.
+pub const PREFIX: &str = "drill-";
+/// The maximum number of characters of a drill's name that appear in its keys.
+const NAME_MAX: usize = 40;
+
+/// The limit on operations per key, which keeps the linearizability check fast.
+const MAX_OPERATIONS_PER_KEY: u64 = 400;
+
+/// The length of the sliding window for rates and latencies.
+const WINDOW_US: u64 = 1_000_000;
+
+/// The maximum number of time slots in a load curve.
+const MAX_SLOTS: u64 = 200;
+/// The slot lengths to choose from for a load curve.
+const SLOT_LENGTHS_US: [u64; 5] = [100_000, 200_000, 500_000, 1_000_000, 2_000_000];
+/// The slot length for drills that are too long for any of [`SLOT_LENGTHS_US`].
+const SLOT_US_MAX: u64 = 5_000_000;
+
+/// An operation that has been pending for this long is included in the latency percentiles.
+const SLOW_PENDING_US: u64 = WINDOW_US / 4;
+
+/// The client metrics that conditions can refer to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientMetrics {
+    pub writes: Option<u64>,
+    /// The write success rate, in parts per million.
+    pub writes_ok: Option<u64>,
+    /// The read success rate, in parts per million.
+    pub reads_ok: Option<u64>,
+    pub p50_us: Option<u64>,
+    pub p99_us: Option<u64>,
+    pub outage_us: u64,
+    pub failed_writes: u64,
+    pub target_writes: Option<u64>,
+    pub stale_reads: u64,
+}
+
+/// An operation for a client to send.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientRequest {
+    /// The id of the operation.
+    pub op: u64,
+    pub key: Bytes,
+    pub call: Call,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Ok,
+    Fail,
+    Unknown,
+}
+
+#[derive(Clone, Debug)]
+struct PendingOp {
+    due_us: u64,
+    key: Bytes,
+    /// The number being written, or `None` for a read.
+    write: Option<u64>,
+    /// The key's last acknowledged value when the operation started.
+    floor: u64,
+}
+
+/// A completed operation. The struct is packed because a long drill stores over a million.
+#[derive(Clone, Copy, Debug)]
+#[repr(Rust, packed(2))]
+struct CompletedOp {
+    at_us: u64,
+    /// The latency. A `u32` holds 71 minutes, which is longer than any drill.
+    latency_us: u32,
+    is_write: bool,
+    outcome: Outcome,
+}
+
+/// Running totals of the writes since a step began, so that each operation is visited once.
+#[derive(Clone, Copy, Debug, Default)]
+struct StepWrites {
+    since_us: u64,
+    /// The number of completed operations that have already been processed.
+    visited: usize,
+    last_ok_us: u64,
+    longest_gap_us: u64,
+    failed: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+struct KeyState {
+    history: KeyHistory,
+    /// The last number that was acknowledged, or 0.
+    acknowledged: u64,
+    /// The values of writes with an unknown outcome, which may still take effect.
+    unknown: BTreeSet<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct ClientKey {
+    key: Bytes,
+    generation: u64,
+    uses: u64,
+}
+
+/// The number of client operations by outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct ClientTotals {
+    /// Operations that took effect.
+    pub ok: u64,
+    /// Operations that certainly had no effect.
+    pub failed: u64,
+    /// Operations whose outcome is unknown.
+    pub unknown: u64,
+    /// Reads that missed a write that was acknowledged before they began.
+    pub stale_reads: u64,
+    /// Acknowledged writes that were missing at the end of the drill.
+    pub lost_writes: u64,
+}
+
+/// The record of all client operations in one drill.
+#[derive(Debug)]
+pub struct Ledger {
+    /// The key prefix of this run.
+    prefix: String,
+    recorder: Recorder,
+    rng: Rng,
+    owners: Vec<ClientKey>,
+    pending: BTreeMap<u64, PendingOp>,
+    completed: Vec<CompletedOp>,
+    step_writes: Cell<StepWrites>,
+    keys: BTreeMap<Bytes, KeyState>,
+    last_value: u64,
+    stale_reads: u64,
+    /// The number of acknowledged direct writes to the fault's targets, while these are counted.
+    target_writes: Option<u64>,
+    lost_writes: u64,
+}
+
+fn parse_value(value: Option<&Bytes>) -> u64 {
+    value.and_then(|value| str::from_utf8(value).ok()?.parse().ok()).unwrap_or(0)
+}
+
+fn per_million(part: usize, whole: usize) -> Option<u64> {
+    (whole > 0).then(|| part as u64 * 1_000_000 / whole as u64)
+}
+
+impl Ledger {
+    /// Creates an empty ledger. `run` makes the keys unique, and `seed` determines which keys are
+    /// read.
+    #[must_use]
+    pub fn new(clients: usize, name: &str, run: u64, seed: u64) -> Self {
+        let prefix = run_prefix(name, run);
+        let mut recorder = Recorder::new();
+        let owner = |client| {
+            recorder.add_client();
+            ClientKey { key: key(&prefix, client, 0), generation: 0, uses: 0 }
+        };
+        let owners = (0..clients).map(owner).collect();
+        Self {
+            prefix,
+            recorder,
+            rng: Rng::new(seed),
+            owners,
+            pending: BTreeMap::new(),
+            completed: Vec::new(),
+            step_writes: Cell::default(),
+            keys: BTreeMap::new(),
+            last_value: 0,
+            stale_reads: 0,
+            target_writes: None,
+            lost_writes: 0,
+        }
+    }
+
+    /// Chooses and records a client's next operation, which was scheduled for `due_us`. Writes and
+    /// reads alternate.
+    pub fn begin(&mut self, client: usize, due_us: u64, now_us: u64) -> Option<ClientRequest> {
+        let is_write = self.owners.get(client)?.uses.is_multiple_of(2);
+        let owner = if is_write { client } else { self.rng.below(self.owners.len() as u64) as usize };
+        if is_write && self.owners[owner].uses >= MAX_OPERATIONS_PER_KEY / 2 {
+            let generation = self.owners[owner].generation + 1;
+            self.owners[owner] = ClientKey { key: key(&self.prefix, owner, generation), generation, uses: 0 };
+        }
+        self.owners[client].uses += 1;
+        let key = self.owners[owner].key.clone();
+        self.last_value += u64::from(is_write);
+        let write = is_write.then_some(self.last_value);
+        self.send(client, key, write, due_us, now_us)
+    }
+
+    fn send(
+        &mut self,
+        client: usize,
+        key: Bytes,
+        write: Option<u64>,
+        due_us: u64,
+        now_us: u64,
+    ) -> Option<ClientRequest> {
+        let call = write.map_or(Call::Get, |number| Call::Set(number.to_string().into()));
+        let record = self.recorder.invoke(now_us * 1_000, client, key.clone(), call.clone(), None)?;
+        let op = record.op;
+        let state = self.keys.entry(key.clone()).or_default();
+        state.history.push(record);
+        // The outcome of a write is unknown until its response arrives.
+        state.unknown.extend(write);
+        let floor = state.acknowledged;
+        self.pending.insert(op, PendingOp { due_us, key: key.clone(), write, floor });
+        Some(ClientRequest { op, key, call })
+    }
+
+    /// Records the outcome of an operation.
+    pub fn end(&mut self, op: u64, now_us: u64, event: HistoryEvent) {
+        let Some(pending) = self.pending.remove(&op) else { return };
+        let outcome = match &event {
+            HistoryEvent::Ok { .. } => Outcome::Ok,
+            HistoryEvent::Fail { .. } => Outcome::Fail,
+            HistoryEvent::Info { .. } | HistoryEvent::Invoke { .. } => Outcome::Unknown,
+        };
+        let state = self.keys.entry(pending.key).or_default();
+        if let Some(number) = pending.write {
+            if outcome != Outcome::Unknown {
+                state.unknown.remove(&number);
+            }
+            if outcome == Outcome::Ok {
+                state.acknowledged = number;
+            }
+        } else if let HistoryEvent::Ok { result: CallResult::Value(value), .. } = &event {
+            let read = parse_value(value.as_ref());
+            if read < pending.floor && !state.unknown.contains(&read) {
+                self.stale_reads += 1;
+            }
+        }
+        let latency_us = u32::try_from(now_us.saturating_sub(pending.due_us)).unwrap_or(u32::MAX);
+        self.completed.push(CompletedOp { at_us: now_us, latency_us, is_write: pending.write.is_some(), outcome });
+        if let Some(record) = self.recorder.end(now_us * 1_000, op, event) {
+            state.history.push(record);
+        }
+    }
+
+    /// Starts a final read of every key. These reads are part of the history.
+    pub fn final_reads(&mut self, now_us: u64) -> Vec<ClientRequest> {
+        let keys: Vec<_> = self.keys.keys().cloned().collect();
+        let read = |key| {
+            // Each read needs a new client, because a client can have only one pending operation.
+            let client = self.recorder.add_client();
+            self.send(client, key, None, now_us, now_us)
+        };
+        keys.into_iter().filter_map(read).collect()
+    }
+
+    /// Counts the lost writes on `key`, given its final value.
+    pub fn check_final_value(&mut self, key: &Bytes, value: Option<&Bytes>) {
+        let Some(state) = self.keys.get(key) else { return };
+        let final_value = parse_value(value);
+        if final_value < state.acknowledged && !state.unknown.contains(&final_value) {
+            let acknowledged = state.history.acknowledged();
+            self.lost_writes +=
+                acknowledged.iter().filter(|value| parse_value(Some(value)) > final_value).count() as u64;
+        }
+    }
+
+    /// Starts or stops counting direct writes to the fault's targets.
+    pub fn count_target_writes(&mut self, enabled: bool) {
+        self.target_writes = enabled.then_some(0);
+    }
+
+    /// Counts a direct write that a target of the fault acknowledged.
+    pub fn record_target_write(&mut self) {
+        self.target_writes = self.target_writes.map(|writes| writes + 1);
+    }
+
+    /// Returns all keys that this run may have written.
+    #[must_use]
+    pub fn keys(&self) -> Vec<Bytes> {
+        self.keys.keys().cloned().chain([self.target_key()]).collect()
+    }
+
+    /// Returns the key for writes that are excluded from the history.
+    #[must_use]
+    pub fn target_key(&self) -> Bytes {
+        format!("{}-target", self.prefix).into()
+    }
+
+    /// Takes the history of each key. Operations that are still open have an unknown outcome.
+    pub fn take_histories(&mut self) -> Vec<(Bytes, KeyHistory)> {
+        self.keys.iter_mut().map(|(key, state)| (key.clone(), std::mem::take(&mut state.history))).collect()
+    }
+
+    #[must_use]
+    pub fn totals(&self) -> ClientTotals {
+        let count = |outcome| self.completed.iter().filter(|completed| completed.outcome == outcome).count() as u64;
+        ClientTotals {
+            ok: count(Outcome::Ok),
+            failed: count(Outcome::Fail),
+            unknown: count(Outcome::Unknown) + self.pending.len() as u64,
+            stale_reads: self.stale_reads,
+            lost_writes: self.lost_writes,
+        }
+    }
+
+    /// Returns the number of writes acknowledged in a time range, and the time of the first one.
+    #[must_use]
+    pub fn writes_between(&self, from_us: u64, to_us: u64) -> (u64, Option<u64>) {
+        let mut writes = self.writes(from_us).take_while(|at_us| *at_us <= to_us);
+        let first = writes.next();
+        (first.iter().count() as u64 + writes.count() as u64, first)
+    }
+
+    /// Returns the operations that completed at or after `from_us`, in order of completion.
+    fn since(&self, from_us: u64) -> &[CompletedOp] {
+        &self.completed[self.completed.partition_point(|completed| completed.at_us < from_us)..]
+    }
+
+    fn writes(&self, from_us: u64) -> impl Iterator<Item = u64> + '_ {
+        self.since(from_us)
+            .iter()
+            .filter(|completed| completed.is_write && completed.outcome == Outcome::Ok)
+            .map(|completed| completed.at_us)
+    }
+
+    fn step_writes(&self, since_us: u64) -> StepWrites {
+        let mut step = self.step_writes.get();
+        if step.since_us != since_us {
+            step = StepWrites { since_us, last_ok_us: since_us, ..StepWrites::default() };
+        }
+        let first = step.visited.max(self.completed.len() - self.since(since_us).len());
+        for write in self.completed[first..].iter().filter(|completed| completed.is_write) {
+            if write.outcome == Outcome::Ok {
+                step.longest_gap_us = step.longest_gap_us.max(write.at_us.saturating_sub(step.last_ok_us));
+                step.last_ok_us = step.last_ok_us.max(write.at_us);
+            } else {
+                step.failed += 1;
+            }
+        }
+        step.visited = self.completed.len();
+        self.step_writes.set(step);
+        step
+    }
+
+    /// Returns the throughput and latency up to `to_us`, in time slots of equal length.
+    #[must_use]
+    pub fn curve(&self, to_us: u64) -> LoadCurve {
+        let every_us = SLOT_LENGTHS_US.into_iter().find(|every_us| to_us / every_us < MAX_SLOTS).unwrap_or(SLOT_US_MAX);
+        let mut slots = Vec::new();
+        for from_us in (0..to_us).step_by(every_us as usize) {
+            let completed = self.since(from_us);
+            let completed = &completed[..completed.partition_point(|completed| completed.at_us < from_us + every_us)];
+            let mut latencies: Vec<_> = completed.iter().map(|completed| u64::from(completed.latency_us)).collect();
+            latencies.sort_unstable();
+            let ok = |completed: &&CompletedOp| completed.is_write && completed.outcome == Outcome::Ok;
+            slots.push(LoadSlot {
+                writes: completed.iter().filter(ok).count() as u64,
+                failed: completed.iter().filter(|completed| completed.outcome != Outcome::Ok).count() as u64,
+                p99_us: latencies.get(latencies.len().saturating_sub(1) * 99 / 100).copied(),
+            });
+        }
+        LoadCurve { every_us, slots }
+    }
+
+    /// Returns the current metrics for a step that started at `since_us`. Rates and latencies are
+    /// unknown for the first second, because their window would include time before the step.
+    #[must_use]
+    pub fn metrics(&self, since_us: u64, now_us: u64) -> ClientMetrics {
+        let metrics = self.metrics_in_window(now_us.saturating_sub(WINDOW_US), since_us, now_us);
+        if now_us.saturating_sub(since_us) >= WINDOW_US {
+            return metrics;
+        }
+        ClientMetrics { writes: None, writes_ok: None, reads_ok: None, p50_us: None, p99_us: None, ..metrics }
+    }
+
+    /// Returns the metrics for a window that starts at `window_start_us`.
+    #[must_use]
+    pub fn metrics_in_window(&self, window_start_us: u64, since_us: u64, now_us: u64) -> ClientMetrics {
+        let recent = self.since(window_start_us);
+        let share = |write: bool| {
+            let matching = recent.iter().filter(|completed| completed.is_write == write);
+            per_million(matching.clone().filter(|completed| completed.outcome == Outcome::Ok).count(), matching.count())
+        };
+        let waiting = self
+            .pending
+            .values()
+            .map(|pending| now_us.saturating_sub(pending.due_us))
+            .filter(|us| *us >= SLOW_PENDING_US);
+        let mut latencies: Vec<_> =
+            recent.iter().map(|completed| u64::from(completed.latency_us)).chain(waiting).collect();
+        latencies.sort_unstable();
+        let percentile = |percent: usize| latencies.get(latencies.len().saturating_sub(1) * percent / 100).copied();
+        let step = self.step_writes(since_us);
+        ClientMetrics {
+            writes: Some(
+                recent.iter().filter(|completed| completed.is_write && completed.outcome == Outcome::Ok).count() as u64,
+            ),
+            writes_ok: share(true),
+            reads_ok: share(false),
+            p50_us: percentile(50),
+            p99_us: percentile(99),
+            outage_us: step.longest_gap_us.max(now_us.saturating_sub(step.last_ok_us)),
+            failed_writes: step.failed,
+            target_writes: self.target_writes,
+            stale_reads: self.stale_reads,
+        }
+    }
+}
+
+fn key(prefix: &str, client: usize, generation: u64) -> Bytes {
+    format!("{prefix}-{client}-{generation}").into()
+}
+
+/// Returns the key prefix for one run of a drill.
+pub(crate) fn run_prefix(name: &str, run: u64) -> String {
+    format!("{PREFIX}{}-{run:016x}", encode_name(name))
+}
+
+/// Encodes the name of a drill for use in keys.
+#[must_use]
+pub fn encode_name(name: &str) -> String {
+    name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).take(NAME_MAX).collect()
+}
+
+/// Converts an encoded drill name back to a readable form.
+#[must_use]
+pub fn decode_name(encoded: &str) -> String {
+    encoded.replace('_', " ").trim().to_owned()
+}
+
+/// The clients' throughput and latency over the course of a drill.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct LoadCurve {
+    /// The length of a slot.
+    pub every_us: u64,
+    pub slots: Vec<LoadSlot>,
+}
+
+/// The clients' throughput and latency in one time slot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct LoadSlot {
+    /// Acknowledged writes.
+    pub writes: u64,
+    /// The number of operations that failed or have an unknown outcome.
+    pub failed: u64,
+    /// 99th percentile of the latency of all operations.
+    pub p99_us: Option<u64>,
+}

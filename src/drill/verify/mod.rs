@@ -1,0 +1,7 @@
+//! Checks the conditions, the faults and the client history of a drill. This module does no I/O.
+
+pub mod evaluate;
+pub mod key_history;
+pub mod ledger;
+pub mod proof;
+pub mod watch;

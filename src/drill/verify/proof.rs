@@ -1,0 +1,783 @@
+//! Verifies that a fault took effect, and that it ended after it was undone.
+//!
+//! Both checks rely on what the nodes measured, never on the response to the request that injected
+//! or undid the fault. An unverified fault makes its step inconclusive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::drill::spec::fault::StepFault;
+use crate::model::{
+    ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
+};
+use crate::raft::{Epoch, NodeId};
+use crate::transport::faults::Rules;
+use crate::util::units::{counted, duration, size};
+
+// A node reports why it halted only as text. Drills of every release look for these phrases in it.
+const HALT_DISK_FAILED: &str = "injected fault";
+const HALT_DISK_FULL: &str = "the disk is full";
+
+/// The word that identifies corruption in a node's startup notes, which are reported only as text.
+const NOTE_DAMAGED: &str = "damaged";
+
+/// The observable effect that a fault should have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FaultClaim {
+    /// No messages pass on these directed links.
+    Cut(Vec<(NodeId, NodeId)>),
+    /// These nodes are down.
+    Down(Vec<NodeId>),
+    /// These nodes halt, with a reason that contains the given phrase.
+    Halted(Vec<NodeId>, &'static str),
+    /// These nodes are paused.
+    Paused(Vec<NodeId>),
+    /// Disk writes on these nodes are delayed by the given number of microseconds.
+    SlowDisk(Vec<NodeId>, u64),
+    /// The clocks of these nodes run at the given rate.
+    Clock(Vec<NodeId>, ClockRate),
+    /// The data on the disks of these nodes is corrupt.
+    Damaged(Vec<NodeId>),
+    /// The cluster receives far more requests than usual.
+    Overload,
+    /// The rule applies to messages on these directed links.
+    Degraded(Vec<(NodeId, NodeId)>, LinkRule),
+}
+
+/// The minimum duration needed to verify a degraded link or a skewed clock.
+const MIN_SAMPLING_US: u64 = 3_000_000;
+
+/// Two readings of the same start time differ by at most this, in microseconds.
+const START_JITTER_US: u64 = 1_500_000;
+
+/// A link probe is overdue after this long. Nodes send one probe per second.
+const PROBE_DUE_US: u64 = 1_500_000;
+
+/// Nodes probe a link more often than this per second only while the link has a fault rule.
+const MAX_NORMAL_PROBE_RATE: u64 = 5;
+
+/// The minimum number of round trips needed to verify a delay.
+const ROUND_TRIPS_MIN: u64 = 10;
+
+/// The increase in round-trip time that thread scheduling alone can cause.
+const NOISE_US: u64 = 20_000;
+
+/// Under overload, the leader's queue must exceed its scaled baseline by this many requests.
+const OVERLOAD_QUEUE_MARGIN: u64 = 4;
+/// The factor by which an overload must raise the leader's queue length or the commit rate.
+const OVERLOAD_FACTOR: u64 = 2;
+/// Under overload, commits per second must exceed their scaled baseline by more than this.
+const OVERLOAD_COMMIT_MARGIN: u64 = 50;
+
+/// The result of verifying a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FaultProof {
+    pub proved: bool,
+    /// A description of the measurements.
+    pub evidence: String,
+}
+
+/// The measurements taken before, during and after a fault.
+#[derive(Clone, Debug, Default)]
+pub struct Measurements {
+    /// The readings at the start of the step, which are used to compute baseline rates.
+    pub long_before: BTreeMap<NodeId, Reading>,
+    /// The readings just before the fault was injected.
+    pub before: BTreeMap<NodeId, Reading>,
+    /// The time between the `long_before` and `before` readings.
+    pub before_lasted_us: u64,
+    /// The readings just after the fault was injected.
+    pub early: BTreeMap<NodeId, Reading>,
+    /// The readings just before the fault was undone.
+    pub late: BTreeMap<NodeId, Reading>,
+    /// The real time between the `early` and `late` readings.
+    pub lasted_us: u64,
+    /// The cluster time between the `early` and `late` readings.
+    pub cluster_us: u64,
+    /// The readings after the cluster recovered.
+    pub after: BTreeMap<NodeId, Reading>,
+    /// Samples of the leader's queue length, before and during the fault.
+    pub queues: [Vec<u64>; 2],
+    /// How much higher the clients' median latency was at the end than in the baseline.
+    pub slowdown_us: Option<u64>,
+    /// Whether the leader refused requests as busy during the fault.
+    pub was_busy: bool,
+    /// For each node, samples of the age of its oldest unsynced write during the fault.
+    pub write_waits_us: BTreeMap<NodeId, Vec<u64>>,
+}
+
+/// The parts of a node's report that are needed to verify faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reading {
+    epoch: Option<Epoch>,
+    is_down: bool,
+    is_leader: bool,
+    /// Whether the node runs an external engine, which counts bytes and has no link probes.
+    is_polled: bool,
+    /// The process start time of an external engine's member, on the session's clock.
+    started_us: Option<i64>,
+    /// The reason that the node halted.
+    halted: Option<String>,
+    /// The problems that the node's storage found at startup.
+    notes: Vec<String>,
+    /// The time on the node's own clock.
+    clock_us: u64,
+    commit: u64,
+    /// The age of the node's last report, or `None` for an in-process node.
+    age_us: Option<u64>,
+    /// The number of messages received from each peer, or bytes for an external engine.
+    received: BTreeMap<NodeId, u64>,
+    /// The number of malformed messages that the node discarded.
+    malformed: u64,
+    /// The probe statistics for the link from each peer.
+    probed: BTreeMap<NodeId, ProbedLink>,
+}
+
+impl Reading {
+    /// Returns whether the node has restarted since `earlier`, or `None` if that is unknown.
+    fn has_restarted(&self, earlier: &Self) -> Option<bool> {
+        if self.is_polled {
+            Some(self.started_us?.abs_diff(earlier.started_us?) > START_JITTER_US)
+        } else {
+            Some(self.epoch? != earlier.epoch?)
+        }
+    }
+}
+
+impl Measurements {
+    fn is_polled(&self) -> bool {
+        self.late.values().any(|reading| reading.is_polled)
+    }
+}
+
+/// A node's probe statistics for the link from one peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct ProbedLink {
+    counts: ProbeCounts,
+    round_trip_us: Option<u64>,
+    /// Whether a probe has arrived recently.
+    is_alive: bool,
+}
+
+fn probed(link: &LinkMeasurements, now_us: u64) -> ProbedLink {
+    let is_alive = link.heard_at_us.is_some_and(|at_us| now_us.saturating_sub(at_us) < PROBE_DUE_US);
+    ProbedLink { counts: link.counts, round_trip_us: link.round_trip_us, is_alive }
+}
+
+/// Takes a reading of every node.
+#[must_use]
+pub fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
+    let reading = |node: &NodeView| {
+        let traffic = node.own.as_ref().and_then(|native| native.traffic.as_ref());
+        let polling = node.vitals.polling.as_ref();
+        let uptime = polling.and_then(|polling| polling.uptime_us.zip(polling.counters_age_us));
+        let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
+        let bytes =
+            node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));
+        let reading = Reading {
+            is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
+            is_polled: polling.is_some(),
+            started_us: uptime.filter(|_| node.is_running()).map(|(up_us, age_us)| {
+                view.real_us.cast_signed().saturating_sub_unsigned(up_us.saturating_add(age_us))
+            }),
+            epoch: node.status().map(|status| status.epoch),
+            is_down: matches!(
+                node.run_state,
+                RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
+            ),
+            halted: if let RunState::Halted { why: reason } = &node.run_state { Some(reason.clone()) } else { None },
+            notes: node.own.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
+            clock_us: node.reported_us,
+            commit: node.commit.map_or(0, |index| index.0),
+            age_us: node.reach.as_ref().and_then(|reach| reach.age_us),
+            received: messages.chain(bytes).collect(),
+            malformed: traffic.map_or(0, |traffic| traffic.malformed),
+            probed: node.surroundings.links.iter().map(|link| (link.peer, probed(link, node.reported_us))).collect(),
+        };
+        (node.id, reading)
+    };
+    view.nodes.iter().map(reading).collect()
+}
+
+/// Returns the leader's queue length, and whether it recently refused a request as busy.
+#[must_use]
+pub fn queue(view: &ClusterView) -> Option<(u64, bool)> {
+    let native = view.leader()?.own.as_ref()?;
+    let entries = native.status.last.index.0.saturating_sub(native.status.commit.0);
+    Some((entries + native.status.pending_reads as u64, native.metrics.recent.is_busy))
+}
+
+impl FaultClaim {
+    /// Returns the expected effect of a step's fault, or an error if it cannot be verified.
+    pub fn of_step(fault: &StepFault, members: &[NodeId]) -> Result<Self, String> {
+        match fault {
+            StepFault::Operation(operation) => Self::of(operation, members),
+            StepFault::Overload(_) => Ok(Self::Overload),
+        }
+    }
+
+    /// Returns the expected effect of an operation, or an error if it cannot be verified. Roles
+    /// must already be resolved to node ids.
+    pub fn of(operation: &Operation, members: &[NodeId]) -> Result<Self, String> {
+        let nodes = |target: &Target| match target {
+            Target::Node(node) => Ok(vec![*node]),
+            Target::All => Ok(members.to_vec()),
+            Target::Leader => Err("there is no leader".to_owned()),
+        };
+        let cut = |change: &dyn Fn(&mut Rules)| {
+            let mut rules = Rules::new(members.iter().copied(), 0);
+            change(&mut rules);
+            let pairs = members.iter().flat_map(|from| members.iter().map(move |to| (*from, *to)));
+            Self::Cut(pairs.filter(|(from, to)| from != to && rules.is_cut(*from, *to)).collect())
+        };
+        let all = LinkRule::Cut { kind: None };
+        match operation {
+            Operation::Crash(target) => nodes(target).map(Self::Down),
+            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FAILED)),
+            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FULL)),
+            Operation::Pause(target) => nodes(target).map(Self::Paused),
+            Operation::SlowDisk { node, delay_us } if *delay_us > 0 => {
+                nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay_us))
+            }
+            Operation::SkewClock { node, rate } if *rate != ClockRate::NORMAL => {
+                nodes(node).map(|nodes| Self::Clock(nodes, *rate))
+            }
+            Operation::FlipByte { node, .. } => Ok(Self::Damaged(vec![*node])),
+            Operation::Isolate(target) => {
+                let nodes = nodes(target)?;
+                Ok(cut(&|rules| nodes.iter().for_each(|node| rules.set(Links::Of(*node), all))))
+            }
+            Operation::Partition(groups) => {
+                let mut groups = groups.clone();
+                if let [one] = groups.as_slice() {
+                    // A single group is partitioned from all other members.
+                    let rest = members.iter().copied().filter(|node| !one.contains(node)).collect();
+                    groups.push(rest);
+                }
+                Ok(cut(&|rules| rules.partition(&groups)))
+            }
+            Operation::Link { links, rule } if *rule == all => Ok(cut(&|rules| rules.set(*links, all))),
+            Operation::Link { links, rule } if degrades(*rule) => {
+                let mut rules = Rules::new(members.iter().copied(), 0);
+                rules.set(*links, *rule);
+                let ends = |(links, _)| if let Links::One { from, to } = links { Some((from, to)) } else { None };
+                Ok(Self::Degraded(rules.list().filter_map(ends).collect(), *rule))
+            }
+            _ => Err("drills cannot verify this fault: use crash, pause, isolate, partition, cut without a type, \
+                 delay, loss, duplicate, reorder, corrupt, bandwidth, slow-disk, stall-disk, fill-disk, \
+                 fail-disk, skew-clock, flip-byte or overload"
+                .to_owned()),
+        }
+    }
+
+    /// Combines all `Cut` claims into one, and keeps the other claims.
+    #[must_use]
+    pub fn merged(claims: Vec<Self>) -> Vec<Self> {
+        let mut cut = Vec::new();
+        let mut merged = Vec::new();
+        for claim in claims {
+            if let Self::Cut(links) = claim { cut.extend(links) } else { merged.push(claim) }
+        }
+        cut.sort_unstable();
+        cut.dedup();
+        merged.extend((!cut.is_empty()).then_some(Self::Cut(cut)));
+        merged
+    }
+
+    /// Returns the nodes that `operation` targets, in the order in which it names them.
+    #[must_use]
+    pub fn targets(operation: &Operation, members: &[NodeId]) -> Vec<NodeId> {
+        match operation {
+            Operation::Partition(groups) => groups.first().cloned().unwrap_or_default(),
+            Operation::Link { links: Links::One { from, .. } | Links::Between(from, _) | Links::Of(from), .. } => {
+                vec![*from]
+            }
+            Operation::Crash(Target::Node(node))
+            | Operation::FailDisk(Target::Node(node))
+            | Operation::FillDisk(Target::Node(node))
+            | Operation::Pause(Target::Node(node))
+            | Operation::Isolate(Target::Node(node))
+            | Operation::SlowDisk { node: Target::Node(node), .. }
+            | Operation::SkewClock { node: Target::Node(node), .. }
+            | Operation::FlipByte { node, .. } => vec![*node],
+            _ => members.to_vec(),
+        }
+    }
+
+    /// Returns the nodes that the fault stops.
+    #[must_use]
+    pub fn stopped(&self) -> &[NodeId] {
+        match self {
+            Self::Down(nodes) | Self::Halted(nodes, _) | Self::Paused(nodes) => nodes,
+            Self::Cut(_)
+            | Self::SlowDisk(..)
+            | Self::Clock(..)
+            | Self::Damaged(_)
+            | Self::Overload
+            | Self::Degraded(..) => &[],
+        }
+    }
+
+    /// Returns how long the fault must last to be verifiable.
+    #[must_use]
+    pub const fn min_duration_us(&self) -> u64 {
+        if matches!(self, Self::Degraded(..) | Self::Clock(..)) { MIN_SAMPLING_US } else { 0 }
+    }
+
+    /// Checks whether the measurements show the expected effect.
+    #[must_use]
+    pub fn verify(&self, measured: &Measurements) -> FaultProof {
+        let (proved, evidence) = match self {
+            Self::Cut(links) => verify_cut(links, measured),
+            Self::Down(nodes) => verify_down(nodes, measured),
+            Self::Halted(nodes, reason) => match nodes.iter().find(|node| !halted_with(**node, reason, measured)) {
+                Some(node) => (false, format!("{node} did not halt with the expected reason: {reason}")),
+                None => verify_down(nodes, measured),
+            },
+            Self::Paused(nodes) => verify_paused(nodes, measured),
+            Self::SlowDisk(nodes, delay_us) => verify_slow_disk(nodes, *delay_us, measured),
+            Self::Clock(nodes, rate) => verify_clock_skew(nodes, *rate, measured),
+            Self::Damaged(nodes) => verify_disk_corruption(nodes, measured),
+            Self::Overload => verify_overload(measured),
+            Self::Degraded(_, LinkRule::Delay { delay_us, .. }) if measured.is_polled() => {
+                verify_client_latency(*delay_us, measured)
+            }
+            Self::Degraded(links, LinkRule::Delay { delay_us, jitter_us }) => {
+                verify_delay(links, *delay_us, *jitter_us, measured)
+            }
+            Self::Degraded(links, LinkRule::Bandwidth { bytes_per_second }) => {
+                verify_bandwidth(links, *bytes_per_second, measured)
+            }
+            Self::Degraded(links, LinkRule::Corrupt { .. }) => verify_message_corruption(links, measured),
+            Self::Degraded(links, rule) => verify_probe_share(links, *rule, measured),
+        };
+        FaultProof { proved, evidence }
+    }
+}
+
+/// Returns the traffic received on a link between two readings, or `None` if it is unknown.
+fn arrived(
+    (from, to): (NodeId, NodeId),
+    first: &BTreeMap<NodeId, Reading>,
+    last: &BTreeMap<NodeId, Reading>,
+) -> Option<u64> {
+    let first = first.get(&to)?;
+    let last = last.get(&to)?;
+    if last.is_down || last.has_restarted(first)? {
+        return None;
+    }
+    let count = |reading: &Reading| reading.received.get(&from).copied().unwrap_or(0);
+    Some(count(last).saturating_sub(count(first)))
+}
+
+/// Verifies that nothing arrived on the cut links. At least one link must have been in use before,
+/// because silence on an idle link proves nothing.
+fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+    let mut used = 0;
+    let mut before = 0;
+    let (unit, units) = if measured.is_polled() { ("byte", "bytes") } else { ("message", "messages") };
+    for link in links {
+        let (from, to) = *link;
+        match arrived(*link, &measured.early, &measured.late) {
+            Some(0) => {}
+            Some(count) => {
+                return (false, format!("{count} {units} from {from} reached {to} although the link was cut"));
+            }
+            // A hook may also cut the receiver off from the console. Rely on the reverse link then.
+            None if links.contains(&(to, from)) && measured.late.get(&to).is_some_and(|reading| reading.is_down) => {
+                continue;
+            }
+            None => return (false, format!("{to} did not report its traffic from {from}")),
+        }
+        if let Some(ProbeCounts { arrived: count @ 1.., .. }) = probes_during_fault(*link, measured) {
+            return (false, format!("{count} probes from {from} reached {to} although the link was cut"));
+        }
+        let carried = arrived(*link, &measured.long_before, &measured.before).unwrap_or(0);
+        // The only traffic between followers is one probe per second.
+        let is_alive = measured
+            .before
+            .get(&to)
+            .and_then(|reading| reading.probed.get(&from))
+            .is_some_and(|reading| reading.is_alive);
+        used += usize::from(carried > 0 || (is_alive && measured.lasted_us >= 2 * PROBE_DUE_US));
+        before += carried;
+    }
+    if used == 0 {
+        return (false, "the links were already idle, so the cut cannot be verified".to_owned());
+    }
+    let links = counted(used, "link", "links");
+    let before = if before > 0 { counted(before as usize, unit, units) } else { "probes".to_owned() };
+    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.lasted_us)))
+}
+
+/// Verifies that each node was down, and was later restarted or removed.
+fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+    let mut evidence = Vec::new();
+    for node in nodes {
+        let was_down = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).is_some_and(|reading| reading.is_down);
+        if !was_down(&measured.early) && !was_down(&measured.late) {
+            return (false, format!("{node} was not reported down"));
+        }
+        if measured.late.contains_key(node) && !was_down(&measured.late) {
+            return (false, format!("{node} came back while the fault was active: a supervisor may have restarted it"));
+        }
+        if !measured.after.contains_key(node) {
+            evidence.push(format!("{node} was down until it was removed"));
+            continue;
+        }
+        match measured.after.get(node).zip(measured.before.get(node)) {
+            Some((after, before)) if after.has_restarted(before) == Some(true) => {
+                let how = after.epoch.map_or_else(
+                    || "its process has a new start time".to_owned(),
+                    |epoch| format!("epoch {}", epoch.0),
+                );
+                evidence.push(format!("{node} was down and has restarted ({how})"));
+            }
+            _ => return (false, format!("{node} was reported down, but has not restarted")),
+        }
+    }
+    (true, evidence.join("; "))
+}
+
+/// Returns whether `node` halted with a reason that contains `phrase`.
+fn halted_with(node: NodeId, phrase: &str, measured: &Measurements) -> bool {
+    let reason = measured.late.get(&node).and_then(|reading| reading.halted.as_ref());
+    reason.is_some_and(|reason| reason.contains(phrase))
+}
+
+fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+    let mut evidence = Vec::new();
+    for node in nodes {
+        match measured.late.get(node).and_then(|reading| reading.age_us) {
+            Some(age_us) if age_us >= measured.lasted_us / 2 => {
+                evidence.push(format!("{node} reported nothing for {}", duration(age_us)));
+            }
+            Some(age_us) => {
+                return (false, format!("{node} sent a report {} before the fault expired", duration(age_us)));
+            }
+            None => return (false, format!("cannot determine whether {node} was paused")),
+        }
+    }
+    (true, evidence.join("; "))
+}
+
+/// Verifies that the median wait for a disk write was at least a quarter of the requested delay.
+fn verify_slow_disk(nodes: &[NodeId], delay_us: u64, measured: &Measurements) -> (bool, String) {
+    let mut evidence = Vec::new();
+    // The observed wait cannot exceed the duration of the fault, even if the delay does.
+    let wanted_us = delay_us.min(measured.lasted_us) / 4;
+    for node in nodes {
+        let mut waits_us = measured.write_waits_us.get(node).cloned().unwrap_or_default();
+        waits_us.sort_unstable();
+        let median_us = waits_us.get(waits_us.len() / 2).copied().unwrap_or(0);
+        let message = format!("the median wait for a disk write on {node} was {}", duration(median_us));
+        if median_us < wanted_us {
+            return (false, message);
+        }
+        evidence.push(message);
+    }
+    (true, evidence.join("; "))
+}
+
+/// Verifies that each clock ran within 15% of the requested rate, and closer to it than to normal.
+fn verify_clock_skew(nodes: &[NodeId], rate: ClockRate, measured: &Measurements) -> (bool, String) {
+    let requested = f64::from(rate.own) / f64::from(rate.cluster);
+    let mut evidence = Vec::new();
+    for node in nodes {
+        let clock = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock_us);
+        let Some((first, last)) = clock(&measured.early).zip(clock(&measured.late)) else {
+            return (false, format!("{node} did not report its clock"));
+        };
+        let observed = last.saturating_sub(first) as f64 / measured.cluster_us.max(1) as f64;
+        let message =
+            format!("the clock on {node} ran at {observed:.2} times normal speed (requested: {requested:.2})");
+        if (observed - requested).abs() > (requested * 0.15).min((requested - 1.0).abs() / 2.0) {
+            return (false, message);
+        }
+        evidence.push(message);
+    }
+    (true, evidence.join("; "))
+}
+
+/// Verifies that each node reported the corruption when it restarted.
+fn verify_disk_corruption(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+    let mut evidence = Vec::new();
+    for node in nodes {
+        let start = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).and_then(|reading| reading.epoch);
+        let notes = measured.after.get(node).filter(|_| start(&measured.after) > start(&measured.before));
+        let Some(note) = notes.and_then(|after| after.notes.iter().find(|note| note.contains(NOTE_DAMAGED))) else {
+            return (false, format!("{node} did not report any damage when it started"));
+        };
+        evidence.push(format!("{node} reported at startup: {note}"));
+    }
+    (true, evidence.join("; "))
+}
+
+/// Verifies that the commit rate rose sharply, or that requests were queued or refused.
+fn verify_overload(measured: &Measurements) -> (bool, String) {
+    let highest =
+        |readings: &BTreeMap<NodeId, Reading>| readings.values().map(|reading| reading.commit).max().unwrap_or(0);
+    let per_second = |from, to, took_us: u64| highest(to).saturating_sub(highest(from)) * 1_000_000 / took_us.max(1);
+    let baseline = per_second(&measured.long_before, &measured.before, measured.before_lasted_us);
+    let committed = per_second(&measured.early, &measured.late, measured.lasted_us);
+    let [before, during] = measured.queues.each_ref().map(|all| {
+        let mut all = all.clone();
+        all.sort_unstable();
+        all.get(all.len() / 2).copied().unwrap_or(0)
+    });
+    let refused = if measured.was_busy { ", with some refused as busy" } else { "" };
+    let waited = during >= OVERLOAD_FACTOR * before + OVERLOAD_QUEUE_MARGIN;
+    let message = format!(
+        "{committed} entries per second were committed (baseline: {baseline}); the leader's median queue \
+         was {during} requests{refused} (baseline: {before})"
+    );
+    (committed > OVERLOAD_FACTOR * baseline + OVERLOAD_COMMIT_MARGIN || waited || measured.was_busy, message)
+}
+
+/// Returns whether `rule` affects messages without dropping all of them.
+const fn degrades(rule: LinkRule) -> bool {
+    match rule {
+        LinkRule::Cut { .. } => false,
+        LinkRule::Delay { delay_us, jitter_us } => delay_us > 0 || jitter_us > 0,
+        LinkRule::Loss { per_million }
+        | LinkRule::Duplicate { per_million }
+        | LinkRule::Reorder { per_million }
+        | LinkRule::Corrupt { per_million } => per_million > 0 && !rule.stops_all(),
+        LinkRule::Bandwidth { bytes_per_second } => bytes_per_second > 0,
+    }
+}
+
+/// Returns a link's probe counts during the fault, or `None` if the receiver reports none.
+fn probes_during_fault((from, to): (NodeId, NodeId), measured: &Measurements) -> Option<ProbeCounts> {
+    let counts = |readings: &BTreeMap<NodeId, Reading>| Some(readings.get(&to)?.probed.get(&from)?.counts);
+    let first = counts(&measured.early)?;
+    let last = counts(&measured.late)?;
+    let delta = |field: fn(&ProbeCounts) -> u64| field(&last).saturating_sub(field(&first));
+    Some(ProbeCounts {
+        sent: delta(|counts| counts.sent),
+        arrived: delta(|counts| counts.arrived),
+        duplicated: delta(|counts| counts.duplicated),
+        reordered: delta(|counts| counts.reordered),
+        round_trips: delta(|counts| counts.round_trips),
+        round_trips_us: delta(|counts| counts.round_trips_us),
+        message_bytes: delta(|counts| counts.message_bytes),
+    })
+}
+
+/// Returns whether a link was probed at the higher rate that nodes use during a fault.
+const fn is_probed_often(sent: u64, lasted_us: u64) -> bool {
+    sent * 1_000_000 > MAX_NORMAL_PROBE_RATE * lasted_us
+}
+
+/// Verifies a delay by the clients' latency, because external engines have no link probes.
+fn verify_client_latency(delay_us: u64, measured: &Measurements) -> (bool, String) {
+    let Some(us) = measured.slowdown_us else { return (false, "the clients measured no latency".to_owned()) };
+    (
+        us >= delay_us * 4 / 5,
+        format!("the clients' median latency rose by {}, with a delay of {}", duration(us), duration(delay_us)),
+    )
+}
+
+/// Verifies that each pair's round-trip time grew by the requested delay, within 20%.
+fn verify_delay(links: &[(NodeId, NodeId)], delay_us: u64, jitter_us: u64, measured: &Measurements) -> (bool, String) {
+    let pairs: BTreeSet<_> = links.iter().map(|(from, to)| (*from.min(to), *from.max(to))).collect();
+    let mut min_us = u64::MAX;
+    let mut max_us = 0;
+    for (one, other) in pairs {
+        let both = [(one, other), (other, one)];
+        let trips: Vec<_> = both.iter().filter_map(|link| probes_during_fault(*link, measured)).collect();
+        let count: u64 = trips.iter().map(|counts| counts.round_trips).sum();
+        if count < ROUND_TRIPS_MIN {
+            return (false, format!("{one} and {other} measured too few round trips ({count})"));
+        }
+        let mean_us = trips.iter().map(|counts| counts.round_trips_us).sum::<u64>() / count;
+        let last = |(from, to): &(NodeId, NodeId)| measured.before.get(to)?.probed.get(from)?.round_trip_us;
+        let grown_us = mean_us.saturating_sub(both.iter().find_map(last).unwrap_or(0));
+        let directions = links.iter().filter(|link| both.contains(link)).count() as u64;
+        let wanted = (directions * delay_us * 4 / 5, directions * (delay_us + jitter_us) * 6 / 5 + NOISE_US);
+        if !(wanted.0..=wanted.1).contains(&grown_us) {
+            let grown = duration(grown_us);
+            let requested = duration(directions * delay_us);
+            return (
+                false,
+                format!("round trips between {one} and {other} took {grown} longer (requested: {requested})"),
+            );
+        }
+        min_us = min_us.min(grown_us);
+        max_us = max_us.max(grown_us);
+    }
+    let min = duration(min_us);
+    let max = duration(max_us);
+    (true, format!("round trips on {} took {min} to {max} longer", counted(links.len(), "link", "links")))
+}
+
+/// Verifies that the busiest link was saturated at the bandwidth limit, and had exceeded the limit
+/// before the fault.
+fn verify_bandwidth(links: &[(NodeId, NodeId)], per_second: u64, measured: &Measurements) -> (bool, String) {
+    let speed = |bytes: u64, lasted_us: u64| bytes.saturating_mul(1_000_000) / lasted_us.max(1);
+    let bytes = |readings: &BTreeMap<NodeId, Reading>, (from, to): (NodeId, NodeId)| {
+        Some(readings.get(&to)?.probed.get(&from)?.counts.message_bytes)
+    };
+    let speeds = |link: &(NodeId, NodeId)| {
+        let before = bytes(&measured.before, *link)?.saturating_sub(bytes(&measured.long_before, *link)?);
+        let during = probes_during_fault(*link, measured)?.message_bytes;
+        Some((speed(during, measured.lasted_us), speed(before, measured.before_lasted_us), *link))
+    };
+    let Some((max, before, (from, to))) = links.iter().filter_map(speeds).max() else {
+        return (false, "no node reported its incoming traffic".to_owned());
+    };
+    let [most_shown, before_shown, requested] = [max, before, per_second].map(size);
+    let message = format!("{from}>{to} carried {most_shown} per second (baseline: {before_shown}, limit: {requested})");
+    if before < per_second / 5 * 6 || max < per_second / 2 {
+        return (false, format!("{message}: the load is too low to reach the limit"));
+    }
+    // Traffic also drops on a busy host, so check the probe rate too. Use both directions, because
+    // probes queue behind other messages.
+    let sent =
+        [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
+    if !is_probed_often(sent.unwrap_or(0), measured.lasted_us) {
+        return (false, format!("{message}, but {from} and {to} probed the link as if it had no fault"));
+    }
+    (max <= per_second / 5 * 6, message)
+}
+
+/// Verifies that the receivers discarded corrupt messages during the fault, and none before it.
+fn verify_message_corruption(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+    let receivers: BTreeSet<_> = links.iter().map(|(_, to)| to).collect();
+    let discarded = |first: &BTreeMap<NodeId, Reading>, last: &BTreeMap<NodeId, Reading>| -> u64 {
+        let count =
+            |readings: &BTreeMap<NodeId, Reading>, node| readings.get(node).map_or(0, |reading| reading.malformed);
+        receivers.iter().map(|node| count(last, node).saturating_sub(count(first, node))).sum()
+    };
+    let before = discarded(&measured.long_before, &measured.before);
+    let during = discarded(&measured.early, &measured.late);
+    let messages = counted(during as usize, "message", "messages");
+    if before > 0 {
+        return (
+            false,
+            format!("receivers had already discarded {before} before the fault, and discarded {messages} during it"),
+        );
+    }
+    (during > 0, format!("receivers discarded {messages} corrupted in transit"))
+}
+
+/// Verifies that the share of lost, duplicated or reordered probes matches the rule, within 30% or
+/// three standard deviations.
+fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measurements) -> (bool, String) {
+    let mut all = ProbeCounts::default();
+    for link in links {
+        let Some(counts) = probes_during_fault(*link, measured) else {
+            return (false, format!("{} did not count the probes from {}", link.1, link.0));
+        };
+        all.sent += counts.sent;
+        all.arrived += counts.arrived;
+        all.duplicated += counts.duplicated;
+        all.reordered += counts.reordered;
+    }
+    let (effect, affected, total, requested) = match rule {
+        LinkRule::Loss { per_million } => ("were lost", all.sent.saturating_sub(all.arrived), all.sent, per_million),
+        LinkRule::Duplicate { per_million } => ("arrived twice", all.duplicated, all.arrived, per_million),
+        LinkRule::Reorder { per_million } => ("were reordered", all.reordered, all.arrived, per_million),
+        LinkRule::Cut { .. } | LinkRule::Delay { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => {
+            return (false, "this fault has no percentage to verify".to_owned());
+        }
+    };
+    let requested = f64::from(requested) / 1e6;
+    let observed = affected as f64 / total.max(1) as f64;
+    let by_chance = 3.0 * (requested * (1.0 - requested) / total.max(1) as f64).sqrt();
+    let message = format!(
+        "{affected} of {total} probes {effect}: {:.1}% (requested: {:.1}%)",
+        observed * 100.0,
+        requested * 100.0
+    );
+    if by_chance >= requested {
+        return (false, format!("{message}; too few samples, so the fault must last longer"));
+    }
+    // A held-back probe is reordered only if another follows soon, so accept a lower share.
+    let min = if matches!(rule, LinkRule::Reorder { .. }) {
+        requested / 4.0
+    } else {
+        requested - by_chance.max(requested * 0.3)
+    };
+    (observed >= min && observed <= requested + by_chance.max(requested * 0.3), message)
+}
+
+impl FaultClaim {
+    /// Returns whether the end of the fault needs its own measurement. For other faults, the node's
+    /// return already shows that they have ended.
+    #[must_use]
+    pub const fn needs_heal_check(&self) -> bool {
+        matches!(self, Self::Cut(_) | Self::Degraded(..) | Self::SlowDisk(..) | Self::Clock(..))
+    }
+
+    /// Returns evidence that the fault is still active, or `None` if it has ended. The `early` and
+    /// `late` readings must be from after the fault was undone.
+    #[must_use]
+    pub fn remains(&self, measured: &Measurements) -> Option<String> {
+        match self {
+            Self::Cut(links) => links.iter().find_map(|link| still_cut(*link, measured)),
+            Self::Degraded(..) if measured.is_polled() => {
+                Some(self.verify(measured)).filter(|item| item.proved).map(|item| item.evidence)
+            }
+            Self::Degraded(links, rule) => links.iter().find_map(|link| still_degraded(*link, *rule, measured)),
+            Self::SlowDisk(..) | Self::Clock(..) => {
+                Some(self.verify(measured)).filter(|item| item.proved).map(|item| item.evidence)
+            }
+            Self::Down(_) | Self::Halted(..) | Self::Paused(_) | Self::Damaged(_) | Self::Overload => None,
+        }
+    }
+}
+
+/// Returns how many probes arrived and were sent on a link since the fault was undone. Returns
+/// `None` if the receiver is down or reports no counts.
+fn probes_since_undo((from, to): (NodeId, NodeId), measured: &Measurements) -> Option<(u64, u64)> {
+    let late = measured.late.get(&to).filter(|late| !late.is_down)?;
+    let last = late.probed.get(&from)?.counts;
+    // A restart resets the counters to zero.
+    let first = measured.early.get(&to).filter(|early| early.epoch == late.epoch);
+    let first = first.and_then(|early| early.probed.get(&from)).map(|item| item.counts).unwrap_or_default();
+    Some((last.arrived.saturating_sub(first.arrived), last.sent.saturating_sub(first.sent)))
+}
+
+fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> {
+    let (from, to) = link;
+    let ends = [measured.late.get(&from).filter(|item| !item.is_down)?, measured.late.get(&to)?];
+    if measured.is_polled() {
+        // Only links to and from the leader carry traffic.
+        let is_silent = ends.iter().any(|end| end.is_leader) && arrived(link, &measured.early, &measured.late)? == 0;
+        return is_silent
+            .then(|| format!("no message from {from} reached {to} for {} afterward", duration(measured.lasted_us)));
+    }
+    let was_alive = measured.before.get(&to).and_then(|item| item.probed.get(&from)).is_some_and(|item| item.is_alive);
+    let is_silent = was_alive && probes_since_undo(link, measured)?.0 == 0;
+    is_silent.then(|| format!("no probe from {from} reached {to} for {} afterward", duration(measured.lasted_us)))
+}
+
+fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurements) -> Option<String> {
+    let (from, to) = link;
+    if let Some(reason) = still_cut(link, measured) {
+        return Some(reason);
+    }
+    let (_, sent) = probes_since_undo(link, measured)?;
+    if is_probed_often(sent, measured.lasted_us) {
+        let lasted = duration(measured.lasted_us);
+        return Some(format!("{from} and {to} still probed at the rate used during faults: {sent} times in {lasted}"));
+    }
+    let LinkRule::Delay { delay_us, .. } = rule else { return None };
+    let trip = |readings: &BTreeMap<NodeId, Reading>| readings.get(&to)?.probed.get(&from)?.round_trip_us;
+    let longer_us = trip(&measured.late)?.saturating_sub(trip(&measured.before).unwrap_or(0));
+    let is_slow = longer_us > (delay_us / 2).max(NOISE_US);
+    is_slow.then(|| format!("a round trip between {from} and {to} still took {} longer", duration(longer_us)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn halt_phrases_match_released_versions() {
+        assert_eq!([HALT_DISK_FAILED, HALT_DISK_FULL], ["injected fault", "the disk is full"]);
+        assert_eq!(NOTE_DAMAGED, "damaged");
+    }
+}

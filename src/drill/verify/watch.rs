@@ -1,0 +1,167 @@
+//! Tracks a condition over a series of samples, and applies its time qualifier.
+//!
+//! The result depends only on the samples. A condition that could never be evaluated is unknown.
+
+use serde::Serialize;
+
+use super::evaluate::Sample;
+use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
+use crate::util::units::duration;
+
+/// Whether a condition was met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Ruling {
+    Held,
+    Failed,
+    /// The condition could not be evaluated in any sample.
+    Unknown,
+}
+
+impl Ruling {
+    /// Returns the label shown next to a condition in reports.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::Held => "ok",
+            Self::Failed => "FAILED",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// The final result of a condition, as shown in reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ConditionResult {
+    pub condition: String,
+    #[serde(rename = "ruling")]
+    pub status: Ruling,
+    /// A short description of the observed value.
+    pub seen: String,
+    /// The time until the condition was decided, or `None` if it stayed open until the end.
+    pub after_us: Option<u64>,
+}
+
+/// The current state of a condition that is being watched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LiveCondition {
+    pub condition: String,
+    /// The final status, or `None` while later samples can still change it.
+    pub ruling: Option<Ruling>,
+    /// Whether the condition was true in the latest sample.
+    pub is_true: bool,
+    /// A short description of the latest observed value.
+    pub seen: String,
+}
+
+/// A condition that is being watched.
+#[derive(Clone, Debug)]
+pub struct ConditionWatch {
+    condition: DrillCondition,
+    started_us: u64,
+    /// The time since which the condition has been continuously true.
+    true_since_us: Option<u64>,
+    decided: Option<(Ruling, u64)>,
+    /// The last known value, formatted, and whether the condition was true for it.
+    last: Option<(String, bool)>,
+}
+
+impl ConditionWatch {
+    #[must_use]
+    pub const fn new(condition: DrillCondition, started_us: u64) -> Self {
+        Self { condition, started_us, true_since_us: None, decided: None, last: None }
+    }
+
+    /// Watches a condition, with `within default_us` as the time qualifier if it has none.
+    #[must_use]
+    pub fn within(condition: DrillCondition, default_us: u64, started_us: u64) -> Self {
+        let timing =
+            if condition.timing == TimeQualifier::AtEnd { TimeQualifier::Within(default_us) } else { condition.timing };
+        Self::new(DrillCondition { timing, ..condition }, started_us)
+    }
+
+    /// Watches an `abort_if` condition, which has no deadline.
+    #[must_use]
+    pub fn guard(condition: DrillCondition) -> Self {
+        Self::within(condition, u64::MAX, 0)
+    }
+
+    /// Updates the state of the condition with a new sample.
+    pub fn observe(&mut self, sample: &Sample<'_>) {
+        if self.decided.is_some() {
+            return;
+        }
+        let elapsed_us = sample.at_us.saturating_sub(self.started_us);
+        let evaluated = sample.evaluate(&self.condition);
+        if let Some((holds, value)) = evaluated {
+            self.last = Some((value.shown(self.condition.metric.unit()), holds));
+        }
+        let holds = evaluated.is_some_and(|(holds, _)| holds);
+        let since_us = *self.true_since_us.get_or_insert(sample.at_us);
+        if !holds {
+            self.true_since_us = None;
+        }
+        let lasted_us = sample.at_us.saturating_sub(since_us);
+        self.decided = match self.condition.timing {
+            TimeQualifier::Within(within_us) if holds && elapsed_us <= within_us => Some((Ruling::Held, elapsed_us)),
+            TimeQualifier::Within(within_us) if elapsed_us > within_us => Some((self.timeout_status(), elapsed_us)),
+            TimeQualifier::For(for_us) if holds && lasted_us >= for_us => Some((Ruling::Held, elapsed_us)),
+            TimeQualifier::Always if evaluated.is_some() && !holds => Some((Ruling::Failed, elapsed_us)),
+            TimeQualifier::AtEnd | TimeQualifier::Within(_) | TimeQualifier::For(_) | TimeQualifier::Always => None,
+        };
+    }
+
+    const fn timeout_status(&self) -> Ruling {
+        if self.last.is_some() { Ruling::Failed } else { Ruling::Unknown }
+    }
+
+    /// Returns whether the status is final.
+    #[must_use]
+    pub const fn is_decided(&self) -> bool {
+        self.decided.is_some()
+    }
+
+    /// Returns whether the final status is `Held`.
+    #[must_use]
+    pub const fn has_held(&self) -> bool {
+        matches!(self.decided, Some((Ruling::Held, _)))
+    }
+
+    /// Returns whether the condition has held, or has no time qualifier and is currently true.
+    #[must_use]
+    pub fn is_met(&self) -> bool {
+        let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
+        self.has_held() || (self.condition.timing == TimeQualifier::AtEnd && is_true)
+    }
+
+    /// Returns the current state for display.
+    #[must_use]
+    pub fn live(&self) -> LiveCondition {
+        let ConditionResult { condition, seen, .. } = self.end();
+        let status = self.decided.map(|(status, _)| status);
+        let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
+        LiveCondition { condition, ruling: status, is_true, seen }
+    }
+
+    /// Returns the result, assuming that no more samples follow.
+    #[must_use]
+    pub fn end(&self) -> ConditionResult {
+        let at_end = match (self.condition.timing, &self.last) {
+            (_, None) => Ruling::Unknown,
+            (TimeQualifier::AtEnd | TimeQualifier::Always, Some((_, true))) => Ruling::Held,
+            (_, Some(_)) => Ruling::Failed,
+        };
+        let (status, after_us) = self.decided.map_or((at_end, None), |(status, at_us)| (status, Some(at_us)));
+        let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
+        let seen = match (status, after_us) {
+            (Ruling::Unknown, _) => "unknown".to_owned(),
+            (_, Some(..1_000)) => format!("{value} immediately"),
+            (_, Some(us)) => format!("{value} after {}", duration(us)),
+            (_, None) => value.to_owned(),
+        };
+        let mut condition = self.condition;
+        if condition.timing == TimeQualifier::Within(u64::MAX) {
+            condition.timing = TimeQualifier::AtEnd;
+        }
+        ConditionResult { condition: condition.to_string(), status, seen, after_us }
+    }
+}

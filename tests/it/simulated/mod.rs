@@ -1,4 +1,0 @@
-//! Virtual time: whole clusters of real nodes, simulated disks, network, clocks and clients.
-
-mod drills;
-mod scenes;
