@@ -1,8 +1,9 @@
-//! What one put of a lone client costs real processes in system calls, syncs and wake-ups, by strace.
+//! Uses strace to count the system calls, syncs and wake-ups per put from a single client.
 //!
-//! Timers add calls to some puts, and to more of them on a slow machine. So cluster time is slowed, and the count is that of the
-//! cheapest tenth of the puts: a new hop between threads, or a second sync, adds to all of them. It fails if a count is more than
-//! 10 % above the one in [`CASES`]. Allocations are counted by `counts.rs`.
+//! Timers add calls to some puts, especially on a slow machine. The benchmark therefore slows
+//! cluster time and reports the 10th percentile. A regression such as an extra thread hop or sync
+//! still shows, because it affects every put. The benchmark fails if a count exceeds its baseline
+//! in [`CASES`] by more than 10%.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
 
 #[path = "../tests/it/support"]
@@ -24,7 +25,7 @@ use support::wait::TIMEOUT;
 const PUTS: usize = 600;
 const NAMES: [&str; 3] = ["system calls", "syncs", "wake-ups"];
 
-/// Nodes, and the counts of [`NAMES`] for one put on all of them.
+/// The cluster sizes, each with the baseline counts per put, summed over all nodes.
 const CASES: [(u64, [usize; 3]); 2] = [(1, [12, 1, 4]), (3, [41, 3, 13])];
 
 async fn write(nodes: &Nodes) {
@@ -33,42 +34,47 @@ async fn write(nodes: &Nodes) {
     let client = client.expect("the nodes answer");
     for number in 0..PUTS {
         let command = KvCommand::Set { key: format!("key-{number}").into(), value: vec![7; 256].into() };
-        client.submit(command.encode()).await.expect("it is applied");
-        // So that the slowest node does not take two puts at once.
+        client.submit(command.encode()).await.expect("the put should be applied");
+        // Pause so that the slowest node does not batch two puts.
         tokio::time::sleep(Duration::from_millis(3)).await;
     }
 }
 
-/// The counts of one put in the calls of one node.
+/// Returns the counts per put in one node's strace output.
 fn count(calls: &str) -> [usize; 3] {
-    // The second half of a call; and calls that only some machines need.
-    let left_out = [" resumed>", " clock_gettime(", " sched_yield("];
-    let calls: Vec<_> = calls.lines().filter(|line| !left_out.iter().any(|text| line.contains(text))).collect();
-    // The mark is written once after each group of entries; that call is not in a piece.
+    // Ignore continuation lines, and calls that only some machines make.
+    let ignored = [" resumed>", " clock_gettime(", " sched_yield("];
+    let calls: Vec<_> = calls.lines().filter(|line| !ignored.iter().any(|text| line.contains(text))).collect();
+    // Each batch of entries ends with one `pwrite64` of the mark file. Splitting drops that call,
+    // so it is added back below.
     let puts: Vec<_> = calls.rsplit(|call| call.contains(" pwrite64(")).skip(1).take(PUTS / 2).collect();
     assert_eq!(puts.len(), PUTS / 2, "strace has not seen the puts");
-    let cheap = |names: &[&str]| {
+    let low_percentile = |names: &[&str]| {
         let of_put = |put: &&[&str]| put.iter().filter(|call| names.iter().any(|name| call.contains(name))).count();
         let mut counts: Vec<_> = puts.iter().map(of_put).collect();
         counts.sort_unstable();
         counts[counts.len() / 10]
     };
-    [cheap(&["("]) + 1, cheap(&["sync("]), cheap(&["FUTEX_WAIT", "epoll_wait(", "epoll_pwait("])]
+    [
+        low_percentile(&["("]) + 1,
+        low_percentile(&["sync("]),
+        low_percentile(&["FUTEX_WAIT", "epoll_wait(", "epoll_pwait("]),
+    ]
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let mut exit = ExitCode::SUCCESS;
-    for (size, reached) in CASES {
+    for (size, baseline) in CASES {
         let nodes = Nodes::start_with(size, &["--pace", "1/10"], true);
         write(&nodes).await;
         let calls = |id| std::fs::read_to_string(nodes.path(&format!("n{id}.calls"))).expect("strace has written");
         let counts: Vec<_> = nodes.ids().into_iter().map(|id| count(&calls(id))).collect();
-        for (at, (name, reached)) in NAMES.iter().zip(reached).enumerate() {
+        for (at, (name, baseline)) in NAMES.iter().zip(baseline).enumerate() {
             let counted: usize = counts.iter().map(|of_node| of_node[at]).sum();
             println!("nodes {size}: {counted:3} {name} a put");
-            if counted * 10 > reached * 11 {
-                println!("  that is more than 10 % above {reached}");
+            if counted * 10 > baseline * 11 {
+                println!("  that is more than 10 % above {baseline}");
                 exit = ExitCode::FAILURE;
             }
         }

@@ -1,7 +1,7 @@
-//! How many proposals a second three cores take in memory: no disk, no wire, no codec, one thread.
+//! Measures the proposal throughput of three Raft cores on one thread, without I/O or encoding.
 //!
-//! A round is so many proposals of 256 bytes in one turn of the leader, all messages and completions delivered until
-//! the leader has committed and applied them. `cargo bench --bench core`.
+//! Each round submits a batch of 256-byte proposals, and delivers messages until the leader has
+//! applied them. Run it with `cargo bench --bench core`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,7 +21,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Three nodes, the first of which leads.
+    /// Creates three nodes and elects the first as leader.
     fn new() -> Self {
         let configuration = Configuration::first(3);
         let nodes = (1..=3).map(|id| {
@@ -38,11 +38,11 @@ impl Cluster {
         cluster
     }
 
-    /// Effects of one turn: the disk answers at once, the machine too.
-    fn settle(&mut self, place: usize) {
+    /// Processes a node's effects. Disk writes and state machine updates complete immediately.
+    fn settle(&mut self, index: usize) {
         loop {
             let now_us = self.now_us;
-            let node = &mut self.nodes[place];
+            let node = &mut self.nodes[index];
             let Effects { sends, persist, apply, .. } = node.take_effects();
             self.wire.extend(sends.into_iter().map(|send| send.envelope));
             let quiet = persist.is_none() && apply.is_empty();
@@ -60,17 +60,18 @@ impl Cluster {
 
     fn deliver(&mut self) {
         while let Some(envelope) = self.wire.pop_front() {
-            let place = envelope.to.0 as usize - 1;
-            self.nodes[place].step(self.now_us, Input::Receive(envelope));
-            self.settle(place);
+            let index = envelope.to.0 as usize - 1;
+            self.nodes[index].step(self.now_us, Input::Receive(envelope));
+            self.settle(index);
         }
     }
 
-    /// `count` proposals in one turn, until all of them are applied.
+    /// Submits `count` proposals in one batch, and runs until all are applied.
     fn round(&mut self, count: u64, command: &Bytes) -> Index {
         for _ in 0..count {
             self.tickets += 1;
-            let (ticket, kind) = (Ticket(self.tickets), EntryKind::Command);
+            let ticket = Ticket(self.tickets);
+            let kind = EntryKind::Command;
             let proposal = Proposal { ticket, kind, command: command.clone(), proposed_at_us: 0 };
             self.nodes[0].step(self.now_us, Input::Propose(proposal));
         }

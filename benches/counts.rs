@@ -1,7 +1,8 @@
-//! What one put costs in counts, which do not depend on the machine: allocations, calls of `write`, groups written, messages.
+//! Counts the allocations, `write` calls, log batches and messages per put.
 //!
-//! Real nodes with real stores take turns on one thread, and their messages are encoded and decoded. Sockets, the control port and
-//! the work of other threads are not in it. It fails if a count is more than 10 % above the one in [`CASES`].
+//! These counts do not depend on the machine. Real nodes with real storage run on one thread, and
+//! their messages are encoded and decoded. Sockets, the control port and other threads are
+//! excluded. The benchmark fails if a count exceeds its baseline in [`CASES`] by more than 10%.
 #![allow(missing_docs, clippy::print_stdout, reason = "a bench prints what it measured")]
 
 use std::collections::VecDeque;
@@ -19,7 +20,7 @@ use raft_tui::util::codec;
 const PUTS: u64 = 1_024;
 const NAMES: [&str; 4] = ["allocations", "write calls", "groups", "messages"];
 
-/// Nodes, puts that come together, and the counts of [`NAMES`] for one put on all nodes.
+/// The cluster size, the batch size, and the baseline counts per put, summed over all nodes.
 const CASES: [(u64, u64, [f64; 4]); 4] = [
     (1, 1, [26.2, 2.0, 1.0, 0.0]),
     (1, 64, [1.73, 0.063, 0.016, 0.0]),
@@ -30,7 +31,7 @@ const CASES: [(u64, u64, [f64; 4]); 4] = [
 #[derive(Default)]
 struct Cluster {
     nodes: Vec<(Node, FjallStorage)>,
-    /// Inputs on their way, with the place of their node.
+    /// The pending inputs, each with the index of its node.
     inputs: VecDeque<(usize, NodeInput)>,
     outputs: Vec<NodeOutput>,
     now_us: u64,
@@ -40,13 +41,13 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// So many nodes, the first of which leads.
-    fn new(count: u64, folder: &std::path::Path) -> Self {
+    /// Creates `count` nodes and elects the first as leader.
+    fn new(count: u64, dir: &std::path::Path) -> Self {
         let start = |node: NodeId| {
             let identity = Identity { cluster: 1, node, configuration: Configuration::first(count) };
-            let store = FjallStorage::open(&folder.join(node.to_string()), &identity, FjallOptions::default());
+            let store = FjallStorage::open(&dir.join(node.to_string()), &identity, FjallOptions::default());
             let mut store = store.expect("a new store opens");
-            let recovered = store.load().expect("it is empty").recovered;
+            let recovered = store.load().expect("a new store should load").recovered;
             let raft = Raft::new(Options::new(node, identity.configuration), recovered, 1);
             (Node::new(raft, ReplicatedState::new(Box::new(KvStore::new())), 100), store)
         };
@@ -58,28 +59,30 @@ impl Cluster {
         Self { groups: 0, messages: 0, ..cluster }
     }
 
-    /// One turn of the first node, and all that follows from it.
+    /// Passes `inputs` to the first node, and runs until the cluster is idle.
     fn run(&mut self, inputs: impl IntoIterator<Item = NodeInput>) {
         self.turn(0, inputs);
-        while let Some((place, input)) = self.inputs.pop_front() {
-            self.turn(place, [input]);
+        while let Some((index, input)) = self.inputs.pop_front() {
+            self.turn(index, [input]);
         }
     }
 
-    fn turn(&mut self, place: usize, inputs: impl IntoIterator<Item = NodeInput>) {
-        let (node, store) = &mut self.nodes[place];
+    fn turn(&mut self, index: usize, inputs: impl IntoIterator<Item = NodeInput>) {
+        let (node, store) = &mut self.nodes[index];
         node.turn(self.now_us, inputs, &mut |output| self.outputs.push(output));
         for output in self.outputs.drain(..) {
             match output {
                 NodeOutput::Send(envelope) => {
                     self.messages += 1;
                     let received = codec::encode(&envelope).and_then(|bytes| codec::decode(&bytes));
-                    self.inputs
-                        .push_back((envelope.to.0 as usize - 1, NodeInput::Receive(received.expect("a message"))));
+                    self.inputs.push_back((
+                        envelope.to.0 as usize - 1,
+                        NodeInput::Receive(received.expect("the message should round-trip")),
+                    ));
                 }
                 NodeOutput::Persist(persist) => {
                     self.groups += 1;
-                    self.inputs.push_back((place, NodeInput::Persisted(persist.point)));
+                    self.inputs.push_back((index, NodeInput::Persisted(persist.point)));
                     store.persist(&[persist]).expect("the disk works");
                 }
                 NodeOutput::Answer(_, ClientOutcome::Applied { .. }) => self.applied += 1,
@@ -89,15 +92,15 @@ impl Cluster {
     }
 }
 
-/// System calls by which this thread has written so far; 0 where the kernel does not count them.
+/// Returns this thread's number of write system calls, or 0 if the kernel does not count them.
 fn write_calls() -> u64 {
     let counts = std::fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
     counts.lines().find_map(|line| line.strip_prefix("syscw: ")?.parse().ok()).unwrap_or(0)
 }
 
-fn count(nodes: u64, together: u64) -> [f64; 4] {
-    let folder = tempfile::tempdir().expect("there is a folder");
-    let mut cluster = Cluster::new(nodes, folder.path());
+fn count(nodes: u64, batch_size: u64) -> [f64; 4] {
+    let dir = tempfile::tempdir().expect("creating a temporary directory");
+    let mut cluster = Cluster::new(nodes, dir.path());
     let put = |number: u64| {
         let command = KvCommand::Set { key: format!("key-{}", number % 100).into(), value: Bytes::from(vec![7; 256]) };
         NodeInput::Submit { ticket: Ticket(number), command: command.encode() }
@@ -106,7 +109,7 @@ fn count(nodes: u64, together: u64) -> [f64; 4] {
     let calls_before = write_calls();
     let allocations = allocation_counter::measure(|| {
         while !puts.is_empty() {
-            cluster.run(puts.drain(..together as usize));
+            cluster.run(puts.drain(..batch_size as usize));
         }
     });
     assert_eq!(cluster.applied, PUTS, "every put is applied");
@@ -116,11 +119,11 @@ fn count(nodes: u64, together: u64) -> [f64; 4] {
 
 fn main() -> ExitCode {
     let mut exit = ExitCode::SUCCESS;
-    for (nodes, together, reached) in CASES {
-        for ((name, counted), reached) in NAMES.iter().zip(count(nodes, together)).zip(reached) {
-            println!("nodes {nodes}, puts together {together:2}: {counted:8.3} {name} a put");
-            if counted > reached * 1.1 {
-                println!("  that is more than 10 % above {reached}");
+    for (nodes, batch_size, baseline) in CASES {
+        for ((name, counted), baseline) in NAMES.iter().zip(count(nodes, batch_size)).zip(baseline) {
+            println!("nodes {nodes}, puts together {batch_size:2}: {counted:8.3} {name} a put");
+            if counted > baseline * 1.1 {
+                println!("  that is more than 10 % above {baseline}");
                 exit = ExitCode::FAILURE;
             }
         }

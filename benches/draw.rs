@@ -1,6 +1,6 @@
-//! How long a frame takes: nine nodes, and the picture of a partition, at 120x40 (goal: p99 below 4 ms) and at 200x60 (below 8 ms).
+//! Measures the time to render, diff and encode one dashboard frame.
 //!
-//! Drawing means what the loop does: the views into a buffer, the differences to the last frame, the bytes for them.
+//! The goal for the 99th percentile is 4 ms at 120x40 and 8 ms at 200x60.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
 
 #[path = "../tests/it/support/board.rs"]
@@ -25,13 +25,13 @@ use ratatui::backend::CrosstermBackend;
 use ratatui::layout::Rect;
 use ratatui::{Terminal, TerminalOptions, Viewport};
 
-/// Frames of which the percentile is taken.
+/// The number of frames sampled for the percentiles.
 const FRAMES: usize = 2_000;
 
 /// Counts the bytes that a terminal would be sent.
-struct Counted(Rc<Cell<usize>>);
+struct CountingWriter(Rc<Cell<usize>>);
 
-impl io::Write for Counted {
+impl io::Write for CountingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.set(self.0.get() + bytes.len());
         Ok(bytes.len())
@@ -45,7 +45,7 @@ impl io::Write for Counted {
 struct Console {
     state: State,
     theme: Theme,
-    terminal: Terminal<CrosstermBackend<Counted>>,
+    terminal: Terminal<CrosstermBackend<CountingWriter>>,
     written: Rc<Cell<usize>>,
     frames: usize,
     views: Vec<Arc<ClusterView>>,
@@ -53,9 +53,9 @@ struct Console {
 }
 
 impl Console {
-    fn new(width: u16, height: u16, is_picture: bool) -> Self {
-        // Two pictures in turn, so that timers, log and rates change with each frame.
-        let first = if is_picture { views::partitioned() } else { views::healthy(9) };
+    fn new(width: u16, height: u16, shows_diagram: bool) -> Self {
+        // Alternate between two views, so that the timers, logs and rates change in every frame.
+        let first = if shows_diagram { views::partitioned() } else { views::healthy(9) };
         let mut second = first.clone();
         for node in &mut second.nodes {
             views::change(node, |own| {
@@ -71,11 +71,13 @@ impl Console {
         for observation in views::story() {
             update(&mut state, UiEvent::Observed(observation));
         }
-        state.layout.show_diagram(is_picture);
+        state.layout.show_diagram(shows_diagram);
         let written = Rc::new(Cell::new(0));
         let viewport = Viewport::Fixed(Rect { x: 0, y: 0, width, height });
-        let terminal =
-            Terminal::with_options(CrosstermBackend::new(Counted(written.clone())), TerminalOptions { viewport });
+        let terminal = Terminal::with_options(
+            CrosstermBackend::new(CountingWriter(written.clone())),
+            TerminalOptions { viewport },
+        );
         let terminal = terminal.expect("a terminal over bytes");
         Self { state, theme: Theme::built_in("dark", Depth::True), terminal, written, frames: 0, views, turn: 0 }
     }
@@ -94,9 +96,9 @@ impl Console {
 
 fn main() {
     let mut criterion = Criterion::default().warm_up_time(Duration::from_millis(500)).configure_from_args();
-    for (width, height, is_picture) in [(120, 40, false), (200, 60, false), (120, 40, true), (200, 60, true)] {
-        let what = if is_picture { "a partition" } else { "9 nodes" };
-        let mut console = Console::new(width, height, is_picture);
+    for (width, height, shows_diagram) in [(120, 40, false), (200, 60, false), (120, 40, true), (200, 60, true)] {
+        let what = if shows_diagram { "a partition" } else { "9 nodes" };
+        let mut console = Console::new(width, height, shows_diagram);
         criterion.bench_function(&format!("draw {what} {width}x{height}"), |bencher| bencher.iter(|| console.frame()));
         let mut times: Vec<Duration> = (0..FRAMES)
             .map(|_| {

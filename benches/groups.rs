@@ -1,8 +1,9 @@
-//! What it costs to watch many NATS groups: 1,000 streams on three real servers, then copies of one real reply.
+//! Measures the cost of watching many NATS groups, on real servers and on generated replies.
 //!
-//! It needs Linux, `script`, `curl` and `tests/servers.sh nats`. `RAFT_TUI_PROGRAM` selects another build of raft-tui.
+//! It needs Linux, `script`, `curl` and `tests/servers.sh nats`. `RAFT_TUI_PROGRAM` selects another
+//! build of raft-tui.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints its figures")]
+#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -18,9 +19,9 @@ const HOSTS: [&str; 3] = ["127.63.0.1", "127.63.0.2", "127.63.0.3"];
 const STREAMS: usize = 1_000;
 const WINDOW: Duration = Duration::from_secs(30);
 
-struct Owned(Child);
+struct ChildGuard(Child);
 
-impl Drop for Owned {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
@@ -47,13 +48,13 @@ fn retry<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
     (0..60).find_map(|_| attempt().map_err(|_| thread::sleep(Duration::from_secs(1))).ok()).map_or_else(&attempt, Ok)
 }
 
-/// The seconds that a successful `check` takes.
+/// Returns the duration of a successful `raft-tui check`, in seconds.
 fn check(endpoints: &str, streams: usize) -> Result<f64> {
-    let began = Instant::now();
+    let started = Instant::now();
     let output = Command::new(program()).args(["check", "--expect", "3", "--endpoints", endpoints]).output()?;
     let line = String::from_utf8_lossy(&output.stdout);
     ensure!(line.contains(&format!(" {} ok", streams + 1)), "{line}");
-    Ok(began.elapsed().as_secs_f64())
+    Ok(started.elapsed().as_secs_f64())
 }
 
 /// The percentage of a core that each process uses.
@@ -72,13 +73,14 @@ fn load(processes: &[u32]) -> Result<Vec<f64>> {
 }
 
 /// Serves a real server's replies, with one of its streams repeated.
-fn imitate(host: &str, streams: usize) -> Result<String> {
+fn start_mock_server(host: &str, streams: usize) -> Result<String> {
     let get = |path: &str| -> Result<Value> {
         Ok(serde_json::from_slice(
             &Command::new("curl").args(["-s", "--noproxy", "*", &format!("{host}:8222{path}")]).output()?.stdout,
         )?)
     };
-    let (real, jsz) = (get("/raftz?acc=%24G")?, get("/jsz?accounts=1&streams=1&consumers=1&raft=1")?);
+    let real = get("/raftz?acc=%24G")?;
+    let jsz = get("/jsz?accounts=1&streams=1&consumers=1&raft=1")?;
     let stream = jsz["account_details"][0]["stream_detail"]
         .as_array()
         .and_then(|all| all.iter().find(|it| it["name"] == "S0"))
@@ -93,7 +95,8 @@ fn imitate(host: &str, streams: usize) -> Result<String> {
     for path in ["/raftz", "/routez", "/varz", "/accountz"] {
         replies.push((path, get(path)?.to_string()));
     }
-    let (replies, listener) = (&*replies.leak(), TcpListener::bind((host, 0))?);
+    let replies = &*replies.leak();
+    let listener = TcpListener::bind((host, 0))?;
     let address = listener.local_addr()?.to_string();
     let serve = move |stream: TcpStream| {
         for line in BufReader::new(&stream).lines().map_while(Result::ok) {
@@ -108,7 +111,8 @@ fn imitate(host: &str, streams: usize) -> Result<String> {
 }
 
 fn main() -> Result<()> {
-    let (directory, routes) = (tempfile::tempdir()?, HOSTS.map(|host| format!("nats://{host}:6222")).join(","));
+    let directory = tempfile::tempdir()?;
+    let routes = HOSTS.map(|host| format!("nats://{host}:6222")).join(",");
     let start = |host: &&str| {
         let flags = format!(
             "-n {host} -a {host} -m 8222 -js --cluster_name c --cluster nats://{host}:6222 --routes {routes} -sd"
@@ -118,7 +122,7 @@ fn main() -> Result<()> {
             .arg(directory.path().join(host))
             .stderr(Stdio::null())
             .spawn()
-            .map(Owned)
+            .map(ChildGuard)
     };
     let servers = HOSTS.iter().map(start).collect::<Result<Vec<_>, _>>().context("run tests/servers.sh nats")?;
     thread::scope(|scope| {
@@ -133,7 +137,7 @@ fn main() -> Result<()> {
     let mut processes: Vec<_> = servers.iter().map(|server| server.0.id()).collect();
     println!("servers alone, % of a core: {:.1?}", load(&processes)?);
     let attach = format!("stty cols 120 rows 40; exec '{}' attach {endpoints}", program());
-    let mut script = Owned(
+    let mut script = ChildGuard(
         Command::new("script")
             .args(["-qc", &attach, "/dev/null"])
             .env("TERM", "xterm")
@@ -148,13 +152,18 @@ fn main() -> Result<()> {
     let status = fs::read_to_string(format!("/proc/{}/status", processes[3]))?;
     println!("dashboard, {}", status.lines().find(|line| line.starts_with("VmHWM")).context("no peak memory")?);
 
-    let imitated = |streams| -> Result<String> {
-        Ok(format!("nats://{}", HOSTS.iter().map(|host| imitate(host, streams)).collect::<Result<Vec<_>>>()?.join(",")))
+    let mock_endpoints = |streams| -> Result<String> {
+        Ok(format!(
+            "nats://{}",
+            HOSTS.iter().map(|host| start_mock_server(host, streams)).collect::<Result<Vec<_>>>()?.join(",")
+        ))
     };
-    let (few, many) = (imitated(STREAMS)?, imitated(10 * STREAMS)?);
+    let few = mock_endpoints(STREAMS)?;
+    let many = mock_endpoints(10 * STREAMS)?;
     drop((script, servers));
     for _ in 0..5 {
-        let (few, many) = (check(&few, STREAMS)?, check(&many, 10 * STREAMS)?);
+        let few = check(&few, STREAMS)?;
+        let many = check(&many, 10 * STREAMS)?;
         println!("generated: {few:.2} s, and {many:.2} s for ten times as many: {:.1}x", many / few);
     }
     Ok(())

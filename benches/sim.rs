@@ -1,9 +1,7 @@
-//! How many simulated events a second one thread does, every one judged: nodes, disks, network, clients, faults and all
-//! properties of `check/`.
+//! Measures how many simulated events one thread processes per second, with all checks enabled.
 //!
-//! A round is the same few seeds, from the first event to the verdict. `cargo bench --bench sim`.
-//!
-//! `cargo bench --bench sim -- rewind` says how long it takes to go back to any moment of a run on the dashboard.
+//! Each round runs the same seeds to completion. Run it with `cargo bench --bench sim`. Add
+//! `-- rewind` to measure how long the dashboard takes to rewind a simulation.
 
 #![allow(clippy::print_stdout, reason = "a bench prints what it measured")]
 
@@ -18,7 +16,7 @@ use raft_tui::session::Session;
 use raft_tui::sim::swarm::{self, SwarmTotals};
 use raft_tui::sim::{Limits, Profile};
 
-/// Enough for clusters of every size and all classes of faults.
+/// These seeds cover every cluster size and every class of fault.
 const SEEDS: std::ops::Range<u64> = 0..24;
 
 fn round(profile: Profile) -> SwarmTotals {
@@ -33,24 +31,24 @@ fn simulated_events(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("sim");
     for (name, profile) in [("quiet", Profile::Quiet), ("every fault", Profile::Everything)] {
         let batch = round(profile);
-        assert!(batch.failed.is_empty(), "figures of a broken program say nothing");
+        assert!(batch.failed.is_empty(), "all seeds should pass");
         group.throughput(Throughput::Elements(batch.events));
         group.bench_function(name, |bench| bench.iter(|| round(profile)));
     }
     group.finish();
 }
 
-/// Events of the run through which it goes back, and how often.
+/// The length of the rewound run in events, and the number of rewinds.
 const REWINDS: (u64, usize) = (100_000, 200);
 
-/// About how many events a cluster has had: messages that arrived, and ticks.
+/// Estimates the number of events so far, as received messages plus ticks.
 fn events(view: &ClusterView) -> u64 {
     let messages = |node: &NodeView| node.own.as_ref().map_or(0, |own| own.metrics.messages_in);
     view.nodes.iter().map(messages).sum::<u64>() + view.now_us / TICK_US * view.nodes.len() as u64
 }
 
 async fn ask(session: &mut Session, line: &str) -> Answer {
-    session.ask(grammar::parse(line).expect("it is an operation")).await.expect("the cluster runs")
+    session.ask(grammar::parse(line).expect("the operation should parse")).await.expect("the cluster runs")
 }
 
 fn rewinds(_: &mut Criterion) {
@@ -60,29 +58,31 @@ fn rewinds(_: &mut Criterion) {
         (false, true) => REWINDS,
         (false, false) => return,
     };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("threads");
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("the runtime should start");
     runtime.block_on(async {
         let script = RunScript::new(7, 5, Pace { cluster: 10, real: 1 });
-        let (mut session, guard, _) = start_exact(Spec::new(5), script).expect("it starts");
+        let (mut session, guard, _) = start_exact(Spec::new(5), script).expect("the simulation should start");
         ask(&mut session, "load 50/s").await;
-        // Asking takes what happened, too: nothing goes on where nobody does.
+        // Each request also drains the session's events. The simulation stalls if they are not
+        // drained.
         while events(&session.view.borrow()) < wanted {
             ask(&mut session, "status").await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         ask(&mut session, "stop").await;
-        // Earlier moments are prepared while somebody looks.
+        // Give the simulator idle time to prepare earlier states, as a user would.
         tokio::time::sleep(Duration::from_secs(if instants > 10 { 40 } else { 1 })).await;
-        let (end_us, mut chance) = (session.view.borrow().now_us, Rng::new(1));
+        let end_us = session.view.borrow().now_us;
+        let mut rng = Rng::new(1);
         let mut took_ms = Vec::new();
         for number in 0..instants {
-            let to_us = chance.below(end_us);
-            let began = Instant::now();
+            let to_us = rng.below(end_us);
+            let started = Instant::now();
             let answer = ask(&mut session, &format!("rewind {to_us}us at-{number}")).await;
-            took_ms.push(began.elapsed().as_secs_f64() * 1e3);
+            took_ms.push(started.elapsed().as_secs_f64() * 1e3);
             assert!(answer.is_good(), "{answer:?}");
             ask(&mut session, "branch main").await;
-            // Nobody looks at a moment for less.
+            // A user would spend at least a second between rewinds.
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         took_ms.sort_by(f64::total_cmp);

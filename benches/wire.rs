@@ -1,8 +1,8 @@
-//! What a cluster of real processes does on loopback with real syncs: writes a second, fail-over, what consoles cost.
+//! Measures throughput, failover and console overhead with real processes and syncs on loopback.
 //!
-//! `cargo bench --bench wire` measures for about six minutes and prints tables; with `throughput`, `failover` or `consoles`
-//! behind `--` only that part. With `--test` each part runs once, tiny. Figures are of this machine as busy as it is: look
-//! at ratios within a run, and at the spread.
+//! `cargo bench --bench wire` takes about six minutes. Pass `throughput`, `failover` or `consoles`
+//! after `--` to run one part, or `--test` for a smoke test. Results depend on the machine's load,
+//! so compare ratios within one run and check the spread.
 #![allow(missing_docs, dead_code, unreachable_pub, clippy::print_stdout, reason = "a bench prints what it measured")]
 
 #[path = "../tests/it/support"]
@@ -44,33 +44,33 @@ use tokio::time::timeout;
 use support::nodes::Nodes;
 use support::wait::TIMEOUT;
 
-/// Nodes, where nothing else is said.
+/// The default cluster size.
 const NODES: u64 = 3;
-/// Clock ticks a second in `/proc`: the same on every Linux that Rust runs on.
+/// The clock ticks per second in `/proc`, which is the same on all supported Linux targets.
 const PROC_TICKS: f64 = 100.0;
-/// Writes a second while consoles watch.
+/// The writes per second while console overhead is measured.
 const WATCHED_RATE: u32 = 500;
-/// How many syncs tell what the disk alone can do.
+/// The number of syncs used to measure raw disk latency.
 const SYNCS: usize = 200;
 
-/// How much is done.
+/// The number and duration of the measurements.
 struct Size {
     rounds: usize,
     clients: &'static [u64],
     warm_up: Duration,
     round: Duration,
-    /// Of the clusters in one process.
-    contrast: Duration,
+    /// The duration of each measurement of an in-process cluster.
+    in_process: Duration,
     kills: u64,
     consoles: Duration,
 }
 
-const WHOLE: Size = Size {
+const FULL: Size = Size {
     rounds: 3,
     clients: &[1, 16, 64, 256],
     warm_up: Duration::from_secs(1),
     round: Duration::from_secs(4),
-    contrast: Duration::from_secs(2),
+    in_process: Duration::from_secs(2),
     kills: 50,
     consoles: Duration::from_secs(8),
 };
@@ -80,12 +80,12 @@ const TINY: Size = Size {
     clients: &[16],
     warm_up: Duration::from_millis(200),
     round: Duration::from_millis(300),
-    contrast: Duration::from_millis(200),
+    in_process: Duration::from_millis(200),
     kills: 1,
     consoles: Duration::from_millis(500),
 };
 
-/// What rounds gave: least, median, most.
+/// The samples from several rounds, displayed as minimum, median and maximum.
 #[derive(Clone, Default)]
 struct Spread(Vec<f64>);
 
@@ -96,7 +96,7 @@ impl Spread {
         sorted
     }
 
-    /// The nearest rank.
+    /// Returns a percentile, using the nearest-rank method.
     fn at(&self, percent: f64) -> f64 {
         let sorted = self.sorted();
         let rank = (percent / 100.0 * sorted.len() as f64).ceil() as usize;
@@ -111,11 +111,11 @@ impl Spread {
 impl fmt::Display for Spread {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = if self.median() < 10.0 { 2 } else { usize::from(self.median() < 100.0) };
-        let [least, median, most] = [self.at(0.0), self.median(), self.at(100.0)];
+        let [min, median, max] = [self.at(0.0), self.median(), self.at(100.0)];
         if self.0.len() == 1 {
             return write!(f, "{median:.digits$}");
         }
-        write!(f, "{least:.digits$}–**{median:.digits$}**–{most:.digits$}")
+        write!(f, "{min:.digits$}–**{median:.digits$}**–{max:.digits$}")
     }
 }
 
@@ -128,12 +128,12 @@ fn head(cells: &[&str]) {
     println!("|{}", "---|".repeat(cells.len()));
 }
 
-/// Seconds of processor that a process has used, all its threads.
+/// Returns the CPU time used by all threads of a process.
 fn cpu_seconds(pid: u32) -> f64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("it runs");
-    // The name before them is in parentheses and may hold anything.
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the system under test should be running");
+    // Skip the process name, which is in parentheses and may contain any character.
     let fields: Vec<_> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let ticks = |place: usize| fields[place].parse::<f64>().expect("a count of ticks");
+    let ticks = |index: usize| fields[index].parse::<f64>().expect("a count of ticks");
     (ticks(11) + ticks(12)) / PROC_TICKS
 }
 
@@ -141,9 +141,9 @@ fn cpu_of(nodes: &Nodes) -> f64 {
     (1..=NODES).map(|id| cpu_seconds(nodes.pid(id))).sum()
 }
 
-// How many writes.
+// Write throughput.
 
-/// What one run of the load measured.
+/// The results of running the same load several times.
 #[derive(Default)]
 struct Load {
     per_second: Spread,
@@ -182,15 +182,15 @@ struct Parsed {
     load: LoadArguments,
 }
 
-/// The same load on three nodes in this process, over queues instead of a wire.
-fn load_here(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) -> Vec<u8> {
-    let parsed = Parsed::parse_from(std::iter::once("load".to_owned()).chain(arguments(clients, size.contrast)));
+/// Runs the load on three in-process nodes, which communicate over queues.
+fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) -> Vec<u8> {
+    let parsed = Parsed::parse_from(std::iter::once("load".to_owned()).chain(arguments(clients, size.in_process)));
     runtime.block_on(async {
         let spec = Spec { disks: disks.clone(), ..Spec::new(NODES).real_time() };
         let (mut session, guard) = native::start(spec).expect("a cluster starts");
-        session.ask(wait(Condition::Leader)).await.expect("it runs");
+        session.ask(wait(Condition::Leader)).await.expect("the system under test should be running");
         let warm = Operation::Load { per_second: 1_000, duration_us: Some(size.warm_up.as_micros() as u64) };
-        session.ask(warm).await.expect("it runs");
+        session.ask(warm).await.expect("the system under test should be running");
         let mut json = Vec::new();
         let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &End::never()).await;
         loaded.expect("the load runs");
@@ -203,12 +203,12 @@ fn wait(condition: Condition) -> Operation {
     Operation::Wait { condition, timeout_us: TIMEOUT.as_micros() as u64 }
 }
 
-/// Milliseconds of a small write with its sync, in the folder in which nodes keep theirs.
+/// Measures the latency of a small synced write in the directory that the nodes use.
 fn sync_ms() -> Spread {
-    let mut file = tempfile::tempfile().expect("a file");
+    let mut file = tempfile::tempfile().expect("creating a temporary file");
     let one = |_| {
         let started = Instant::now();
-        file.write_all(&[7; 512]).and_then(|()| file.sync_data()).expect("the disk takes it");
+        file.write_all(&[7; 512]).and_then(|()| file.sync_data()).expect("the write should be synced");
         started.elapsed().as_secs_f64() * 1e3
     };
     Spread((0..SYNCS).map(one).collect())
@@ -227,17 +227,20 @@ fn throughput(runtime: &Runtime, size: &Size) {
     head(&title);
     let nodes = Nodes::start(NODES, &[]);
     for clients in size.clients.iter().copied() {
-        let (mut wire, mut disk, mut memory) = (Load::default(), Load::default(), Load::default());
+        let mut wire = Load::default();
+        let mut disk = Load::default();
+        let mut memory = Load::default();
         for _ in 0..size.rounds {
-            // All three in turn, so that whatever else the machine does meets all of them.
+            // Interleave the three setups, so that background load affects them equally.
             load_processes(&nodes, clients, size.warm_up);
-            let (cpu, started) = (cpu_of(&nodes), Instant::now());
+            let cpu = cpu_of(&nodes);
+            let started = Instant::now();
             wire.add(&load_processes(&nodes, clients, size.round));
             wire.cpu.0.push((cpu_of(&nodes) - cpu) / started.elapsed().as_secs_f64());
-            disk.add(&load_here(runtime, &Disks::Temporary, clients, size));
-            memory.add(&load_here(runtime, &Disks::Memory, clients, size));
+            disk.add(&load_in_process(runtime, &Disks::Temporary, clients, size));
+            memory.add(&load_in_process(runtime, &Disks::Memory, clients, size));
         }
-        let whole = wire.per_second.median();
+        let baseline = wire.per_second.median();
         for (name, load) in [("processes, disk", &wire), ("one process, disk", &disk), ("one process, memory", &memory)]
         {
             row(&[
@@ -248,7 +251,7 @@ fn throughput(runtime: &Runtime, size: &Size) {
                 load.p99_ms.to_string(),
                 if load.cpu.0.is_empty() { "–".to_owned() } else { load.cpu.to_string() },
                 load.lost.to_string(),
-                format!("{:.2}", load.per_second.median() / whole),
+                format!("{:.2}", load.per_second.median() / baseline),
             ]);
         }
     }
@@ -264,15 +267,15 @@ fn endpoints(nodes: &Nodes) -> Endpoints {
     }
 }
 
-/// One client that writes, one write after the other; it tells when acknowledged writes began and ended.
-async fn write_on(hand: SessionHandle, told: mpsc::UnboundedSender<(Instant, Instant)>) {
+/// Writes sequentially, and reports the start and end time of each acknowledged write.
+async fn write_forever(handle: SessionHandle, acks: mpsc::UnboundedSender<(Instant, Instant)>) {
     for number in 0_u64.. {
         let command = KvCommand::Set { key: "failover".into(), value: number.to_string().into() }.encode();
-        let began = Instant::now();
-        let asked = hand.ask(Operation::Submit { command, via: None }, Some(TIMEOUT)).await;
-        match asked {
+        let started = Instant::now();
+        let response = handle.ask(Operation::Submit { command, via: None }, Some(TIMEOUT)).await;
+        match response {
             AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { .. }, .. }) => {
-                if told.send((began, Instant::now())).is_err() {
+                if acks.send((started, Instant::now())).is_err() {
                     return;
                 }
             }
@@ -282,10 +285,9 @@ async fn write_on(hand: SessionHandle, told: mpsc::UnboundedSender<(Instant, Ins
     }
 }
 
-/// Waits until a node lives in a later incarnation than `before`, follows the leader, and has nearly all that the
-/// leader has.
-async fn in_step(hand: &SessionHandle, node: NodeId, before: raft_tui::raft::Epoch) {
-    let mut view = hand.view.clone();
+/// Waits until `node` has restarted since epoch `before` and has nearly caught up with the leader.
+async fn wait_for_catch_up(handle: &SessionHandle, node: NodeId, before: raft_tui::raft::Epoch) {
+    let mut view = handle.view.clone();
     let waited = timeout(
         TIMEOUT,
         view.wait_for(|view| {
@@ -297,41 +299,43 @@ async fn in_step(hand: &SessionHandle, node: NodeId, before: raft_tui::raft::Epo
                 && view.running() == view.nodes.len()
         }),
     );
-    waited.await.expect("it comes into step in time").expect("the session lasts");
+    waited.await.expect("the node should catch up").expect("the session lasts");
 }
 
 async fn fail_over(count: u64, kills: u64) -> Spread {
     let mut nodes = Nodes::start(count, &[]);
     let (session, guard) = connect_when_up(&endpoints(&nodes)).await;
-    let hand = SessionHandle::take(session);
-    hand.settled(TIMEOUT).await;
-    hand.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
-    hand.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
-    let (tell, mut told) = mpsc::unbounded_channel();
-    let client = tokio::spawn(write_on(hand.clone(), tell));
+    let handle = SessionHandle::take(session);
+    handle.settled(TIMEOUT).await;
+    handle.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
+    handle.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
+    let (sender, mut acks) = mpsc::unbounded_channel();
+    let client = tokio::spawn(write_forever(handle.clone(), sender));
     let mut took = Spread::default();
     for number in 0..kills {
-        // At any time between two heartbeats.
+        // Vary the time of the kill relative to the heartbeats.
         tokio::time::sleep(Duration::from_millis(50 + number * 37 % 200)).await;
-        hand.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
-        let view = hand.now();
-        let leader = view.leader().expect("it was waited for");
-        let (id, epoch) = (leader.id, leader.status().expect("it reports").epoch);
+        handle.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
+        let view = handle.now();
+        let leader = view.leader().expect("the awaited state should be present");
+        let id = leader.id;
+        let epoch = leader.status().expect("the leader should have a status").epoch;
         let killed = Instant::now();
         nodes.kill(id.0);
         let gone = Instant::now();
         loop {
-            let (began, ended) = timeout(TIMEOUT, told.recv()).await.expect("in time").expect("the client lasts");
-            if began >= gone {
+            let (started, ended) =
+                timeout(TIMEOUT, acks.recv()).await.expect("writes should resume").expect("the client lasts");
+            if started >= gone {
                 took.0.push((ended - killed).as_secs_f64() * 1e3);
                 break;
             }
         }
         nodes.restart(id.0);
-        in_step(&hand, id, epoch).await;
+        wait_for_catch_up(&handle, id, epoch).await;
     }
     client.abort();
-    drop((hand, told));
+    drop((handle, acks));
     let _ = timeout(TIMEOUT, guard.ended()).await;
     took
 }
@@ -365,9 +369,9 @@ fn fail_overs(runtime: &Runtime, size: &Size) {
     }
 }
 
-// What consoles cost.
+// Console overhead.
 
-/// A child that is killed when this is dropped.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Running {
@@ -379,15 +383,15 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Bytes between all nodes and all consoles since the nodes' start.
+/// Returns the total bytes exchanged between nodes and consoles since the nodes started.
 async fn console_bytes(nodes: &Nodes) -> u64 {
-    let tokens = Tokens::read(&nodes.path("tokens")).expect("a file of our own");
+    let tokens = Tokens::read(&nodes.path("tokens")).expect("the token file should be readable");
     let token = tokens.for_access(Access::Viewer).map(|holder| Arc::new(holder.token.clone()));
     let mut sum = 0;
     for address in endpoints(nodes).endpoints {
@@ -402,10 +406,14 @@ async fn console_bytes(nodes: &Nodes) -> u64 {
             tls: None,
             detail: FollowDetail::States { every_ms: 60_000 },
         });
-        let mut heard = line.snapshot();
-        let picture = timeout(TIMEOUT, heard.wait_for(|heard| heard.node_state.is_some())).await;
-        let picture = picture.expect("it answers").expect("the line lasts").node_state.clone();
-        sum += picture.expect("it was waited for").console_bytes;
+        let mut snapshot = line.snapshot();
+        let state = timeout(TIMEOUT, snapshot.wait_for(|snapshot| snapshot.node_state.is_some())).await;
+        let state = state
+            .expect("the node should report its state")
+            .expect("the connection should stay open")
+            .node_state
+            .clone();
+        sum += state.expect("the awaited state should be present").console_bytes;
     }
     sum
 }
@@ -428,30 +436,34 @@ fn consoles(runtime: &Runtime, size: &Size) {
             let _consoles: Vec<_> = (0..*count).map(console).collect();
             std::thread::sleep(size.warm_up);
             let started = Instant::now();
-            let (bytes, seconds) = (runtime.block_on(console_bytes(&nodes)), cpu_of(&nodes));
+            let bytes = runtime.block_on(console_bytes(&nodes));
+            let seconds = cpu_of(&nodes);
             std::thread::sleep(size.consoles);
-            let (bytes_then, seconds_then) = (runtime.block_on(console_bytes(&nodes)), cpu_of(&nodes));
+            let bytes_then = runtime.block_on(console_bytes(&nodes));
+            let seconds_then = cpu_of(&nodes);
             let took = started.elapsed().as_secs_f64();
             cpu.0.push((seconds_then - seconds) / took);
             kib.0.push(bytes_then.saturating_sub(bytes) as f64 / 1024.0 / took);
         }
     }
-    let (alone_cpu, alone_kib) = (measured[0].1.median(), measured[0].2.median());
+    let alone_cpu = measured[0].1.median();
+    let alone_kib = measured[0].2.median();
     for (count, cpu, kib) in &measured {
         let each = |more: f64| if *count == 0 { "–".to_owned() } else { format!("{:.3}", more / f64::from(*count)) };
-        let (more_cpu, more_kib) = (each(cpu.median() - alone_cpu), each(kib.median() - alone_kib));
+        let more_cpu = each(cpu.median() - alone_cpu);
+        let more_kib = each(kib.median() - alone_kib);
         row(&[count.to_string(), cpu.to_string(), kib.to_string(), more_cpu, more_kib]);
     }
 }
 
 fn main() {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
-    // `cargo bench` says that it benches; whoever runs this otherwise wants to know whether it works.
+    // `cargo bench` passes `--bench`. Without that flag, run only a smoke test.
     let tiny = arguments.iter().any(|argument| argument == "--test") || !arguments.iter().any(|it| it == "--bench");
-    let size = if tiny { TINY } else { WHOLE };
+    let size = if tiny { TINY } else { FULL };
     let chosen: Vec<_> = arguments.iter().filter(|argument| !argument.starts_with('-')).collect();
     let wanted = |part: &str| chosen.is_empty() || chosen.iter().any(|chosen| *chosen == part);
-    let runtime = Runtime::new().expect("threads");
+    let runtime = Runtime::new().expect("the runtime should start");
     let started = Instant::now();
     if wanted("throughput") {
         throughput(&runtime, &size);

@@ -10,7 +10,7 @@ set -euo pipefail
 folder=${1:-"$(dirname "$0")/../../target/systems"}
 mkdir -p "$folder"
 folder=$(cd "$folder" && pwd)
-# Lists of packages of its own, so that it does not matter which ones this machine uses.
+# Use private package lists, so that the machine's apt sources do not matter.
 apt=$(mktemp -d)
 trap 'rm -rf "$apt"' EXIT
 mkdir -p "$apt/lists/partial" "$apt/archives/partial"
@@ -32,9 +32,9 @@ for package in "$apt"/*.deb; do
   dpkg -x "$package" "$folder"
 done
 
-# The first line of etcd is its version.
+# The first line of etcd's output is its version.
 echo "Unpacked to $folder:" >&2
 "$folder/usr/bin/etcd" --version | sed -n 1p >&2
 "$folder/usr/sbin/nats-server" --version >&2
-# The value of --against.
+# Print the value to pass to --against.
 echo "etcd=$folder/usr/bin/etcd,nats=$folder/usr/sbin/nats-server"

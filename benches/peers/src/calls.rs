@@ -1,9 +1,7 @@
-//! System calls and context switches for one acknowledged write, counted by `perf stat`.
+//! Counts the system calls and context switches per acknowledged write with `perf stat`.
 //!
-//! strace would stop a node at each call. Its batches would grow, and the count would be that of another load.
-//!
-//! Kept true: all threads of a node are counted, from before the first counted write until after the last.
-//! Not here: which calls they are; syncs (`server.rs`).
+//! All threads of a node are counted for the whole duration of the writes. strace is unsuitable
+//! because it slows the node, which enlarges its batches and changes the counts.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -56,14 +54,15 @@ pub(crate) async fn count(system: &System, options: &Options, load: Load, round:
     Ok(CallCount { system: system.name(), round, clients, value_bytes, leader, follower })
 }
 
-/// perf counts while its command runs. That one says when it has begun, and ends when its input is closed.
+/// Starts perf, which counts while a helper command runs. The helper prints when it starts, and
+/// exits when its standard input closes.
 async fn start(process_id: u32) -> anyhow::Result<Child> {
     let mut command = Command::new("perf");
     command.args(["stat", "-x,", "-e", CALLS, "-e", SWITCHES, "-p", &process_id.to_string()]);
     command.args(["--", "sh", "-c", "echo; exec cat"]).env("LC_ALL", "C");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut perf = command.spawn().context("perf does not start; it is in Debian's package linux-perf")?;
-    // If perf has ended instead, `finish` tells why.
+    // If perf has already exited, `finish` reports the error.
     let _ = perf.stdout.as_mut().context("perf has no output")?.read_u8().await;
     Ok(perf)
 }
@@ -76,7 +75,7 @@ async fn finish(mut perf: Child, writes: usize) -> anyhow::Result<PerWrite> {
     Ok(PerWrite { calls: all(CALLS)? / writes as f64, switches: all(SWITCHES)? / writes as f64 })
 }
 
-/// Lines are `COUNT,UNIT,EVENT,…`.
+/// Extracts an event's count from perf output, whose lines have the form `COUNT,UNIT,EVENT,…`.
 fn counted(said: &str, event: &str) -> Option<f64> {
     said.lines().find(|line| line.split(',').nth(2) == Some(event))?.split(',').next()?.parse().ok()
 }

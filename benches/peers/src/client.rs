@@ -1,7 +1,6 @@
-//! Clients of the systems, each through the library that its users would take.
+//! Connects to each system through its usual client library.
 //!
-//! Kept true: a write returns when it is acknowledged; a read sees all writes that were acknowledged before.
-//! Not here: how many clients there are, and when they ask (`load.rs`).
+//! A write returns once it is acknowledged, and a read sees all previously acknowledged writes.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -16,14 +15,15 @@ use tokio::time::timeout;
 use crate::probe::{self, ProbeClient};
 use crate::systems::{Kind, Layout};
 
-/// Keys that are written and read in turn.
+/// The number of keys that the clients cycle through.
 pub(crate) const KEYS: u64 = 1_000;
-/// The stream of NATS, and the subject of its messages.
+/// The name of the NATS stream and of its subject.
 const STREAM: &str = "peers";
-/// How long a node may take to say who leads.
+/// The timeout for asking a node for the current leader.
 const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
-/// One connection; clones share it. That of raft-tui has one to each node, and writes to the leader over one.
+/// A connection that its clones share. The raft-tui client connects to every node, but writes only
+/// to the leader.
 #[derive(Clone)]
 pub(crate) enum Connection {
     RaftTui(raft_tui::Client),
@@ -33,7 +33,7 @@ pub(crate) enum Connection {
 }
 
 impl Connection {
-    /// Connects to one node; a client of raft-tui finds the others itself.
+    /// Connects to one node. The raft-tui client discovers the other nodes.
     pub(crate) async fn open(kind: Kind, layout: &Layout, id: usize) -> anyhow::Result<Self> {
         let address = layout.client_address(id);
         Ok(match kind {
@@ -63,7 +63,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads a key that was written before, linearizably.
+    /// Performs a linearizable read of an existing key.
     pub(crate) async fn read(&mut self, key: u64) -> anyhow::Result<()> {
         let is_there = match self {
             Self::RaftTui(client) => {
@@ -78,7 +78,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads a key that was written before, from a leader that trusts its lease.
+    /// Performs a lease-based read of an existing key.
     pub(crate) async fn read_by_lease(&self, key: u64) -> anyhow::Result<()> {
         let Self::RaftTui(client) = self else { anyhow::bail!("only raft-tui is read by lease") };
         let reply = client.read_by_lease(KvQuery::Get { key: name(key).into() }.encode()).await?;
@@ -87,16 +87,16 @@ impl Connection {
     }
 }
 
-/// A linearizable read of the first key, by a new client, from the state of this node.
+/// Performs a linearizable read of the first key on node `id`, using a new client.
 pub(crate) async fn read_at(kind: Kind, program: &Path, layout: &Layout, id: usize) -> anyhow::Result<()> {
     if kind == Kind::RaftTui {
-        // Its library only reads from the leader.
+        // Use the command line, because the client library reads only from the leader.
         return run_raft_tui(program, &layout.client_address(id), &format!("read {} --via n{id}", name(0))).await;
     }
     Connection::open(kind, layout, id).await?.read(0).await
 }
 
-/// Runs a command of raft-tui, whose words are separated by spaces.
+/// Runs raft-tui with the space-separated arguments in `line`.
 pub(crate) async fn run_raft_tui(program: &Path, endpoints: &str, line: &str) -> anyhow::Result<()> {
     let mut command = tokio::process::Command::new(program);
     command.args(line.split(' ')).args(["--endpoints", endpoints]);
@@ -110,12 +110,12 @@ fn name(key: u64) -> String {
     format!("key-{key:08}")
 }
 
-/// To this node alone, although it names others.
+/// Connects to one NATS server, ignoring the other servers that it advertises.
 async fn nats(address: &str) -> anyhow::Result<async_nats::Client> {
     Ok(async_nats::ConnectOptions::new().ignore_discovered_servers().connect(address).await?)
 }
 
-/// Makes what takes the writes, where that does not exist from the start.
+/// Creates the NATS stream. The other systems need no setup.
 pub(crate) async fn prepare(kind: Kind, layout: &Layout) -> anyhow::Result<()> {
     if kind != Kind::Nats {
         return Ok(());
@@ -131,7 +131,7 @@ pub(crate) async fn prepare(kind: Kind, layout: &Layout) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The id of the node that leads, as the cluster says.
+/// Asks the cluster for the id of its leader.
 pub(crate) async fn leader(kind: Kind, program: &Path, layout: &Layout) -> anyhow::Result<usize> {
     let found = match kind {
         Kind::RaftTui => raft_tui_leader(program, layout).await?,
@@ -146,7 +146,7 @@ async fn raft_tui_leader(program: &Path, layout: &Layout) -> anyhow::Result<Opti
     let mut command = tokio::process::Command::new(program);
     command.args(["status", "-o", "json", "--endpoints", &layout.client_addresses().join(",")]);
     let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;
-    // Without a leader it says so, and fails.
+    // Ignore the exit code, because `status` fails when there is no leader.
     let status: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     Ok(status["cluster"]["leader"].as_str().and_then(node_id))
 }

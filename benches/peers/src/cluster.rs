@@ -1,7 +1,6 @@
-//! A cluster of real processes in a folder of its own.
+//! Runs a cluster of real processes in a temporary directory.
 //!
-//! Kept true: whoever drops a cluster has ended its processes and removed its folder.
-//! Not here: what nodes are started with (`systems.rs`).
+//! Dropping the cluster kills the processes and removes the directory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,15 +15,15 @@ use crate::client::{self, Connection};
 use crate::server::{Server, Tracing, free_ports};
 use crate::systems::{self, Kind, Layout, Start};
 
-/// How long a cluster may take until it takes writes.
+/// The time within which a new cluster must accept writes.
 const PATIENCE: Duration = Duration::from_mins(1);
-/// How long one try may take meanwhile.
+/// The timeout for each write attempt while the cluster starts.
 const TRY_WITHIN: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_millis(50);
-/// Folders of clusters are named so, with the id of the process that made them and something random behind it.
+/// The prefix of cluster directories. The benchmark's process id and a random suffix follow.
 const FOLDER_PREFIX: &str = "raft-tui-peers-";
 
-/// Removes the folders of benches that were killed and could not do it.
+/// Removes the directories left behind by benchmark runs that were killed.
 pub(crate) fn remove_left_over(data_dir: &Path) -> anyhow::Result<()> {
     for entry in std::fs::read_dir(data_dir)?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -36,18 +35,18 @@ pub(crate) fn remove_left_over(data_dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What is measured: a system, and what drives it.
+/// A system under test, and how load is generated for it.
 #[derive(Clone, Debug)]
 pub(crate) struct System {
     pub(crate) kind: Kind,
     pub(crate) program: PathBuf,
-    /// What the program says that it is.
+    /// The output of `--version`.
     pub(crate) version: String,
-    /// Its load comes from `raft-tui load`, not from the load generator here.
+    /// Whether the load comes from `raft-tui load` instead of the benchmark's generator.
     pub(crate) own_load: bool,
-    /// Set for another build of raft-tui: its name in the report.
+    /// The name in the report, if this is a baseline build of raft-tui.
     pub(crate) baseline: Option<&'static str>,
-    /// What its nodes are started with beyond the usual.
+    /// Additional flags for the nodes.
     pub(crate) flags: &'static [&'static str],
 }
 
@@ -65,7 +64,7 @@ impl System {
         Ok(Self { kind, program, version, own_load: false, baseline: None, flags: &[] })
     }
 
-    /// Its name in the report.
+    /// Returns the system's name in the report.
     pub(crate) const fn name(&self) -> &'static str {
         match self.baseline {
             Some(name) => name,
@@ -88,13 +87,13 @@ pub(crate) struct Cluster {
     flags: &'static [&'static str],
     tracing: Tracing,
     pub(crate) layout: Layout,
-    // Before the folder, which can only be removed when nobody writes to it.
+    // Declared before the directory, so that the servers stop writing before it is removed.
     servers: BTreeMap<usize, Server>,
     _folder: tempfile::TempDir,
 }
 
 impl Cluster {
-    /// Starts a new one and waits until it takes writes.
+    /// Starts a cluster and waits until it accepts writes.
     pub(crate) async fn start(system: &System, nodes: u64, data_dir: &Path, tracing: Tracing) -> anyhow::Result<Self> {
         let prefix = format!("{FOLDER_PREFIX}{}-", std::process::id());
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir_in(data_dir)?;
@@ -111,7 +110,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Finds ports for one more node; gives its id.
+    /// Allocates ports for an additional node and returns its id.
     pub(crate) fn add_ports(&mut self) -> anyhow::Result<usize> {
         self.layout.ports.extend(free_ports(1)?);
         Ok(self.layout.ports.len())
@@ -125,7 +124,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns when a write was acknowledged.
+    /// Retries a write until it is acknowledged.
     pub(crate) async fn wait_until_writes(&mut self) -> anyhow::Result<()> {
         let started = Instant::now();
         loop {
@@ -147,24 +146,23 @@ impl Cluster {
         }
     }
 
-    /// Fails if a node has ended by itself.
+    /// Fails if a node has exited unexpectedly.
     pub(crate) fn check(&mut self) -> anyhow::Result<()> {
         self.servers.values_mut().try_for_each(Server::check)
     }
 
-    /// The node that leads.
     pub(crate) async fn leader(&self) -> anyhow::Result<usize> {
         client::leader(self.kind, &self.program, &self.layout).await
     }
 
-    /// A node that does not.
+    /// Returns the id of any follower.
     pub(crate) async fn follower(&self) -> anyhow::Result<usize> {
         Ok(if self.leader().await? == 1 { 2 } else { 1 })
     }
 
-    /// Connections for writes: to the leader, so that no system has to forward them.
+    /// Opens `count` connections to the leader, so that no system has to forward writes.
     pub(crate) async fn connections(&self, count: u64) -> anyhow::Result<Vec<Connection>> {
-        // The client of raft-tui finds it itself.
+        // The raft-tui client finds the leader from any node.
         let id = if self.kind == Kind::RaftTui { 1 } else { self.leader().await? };
         let mut connections = Vec::new();
         for _ in 0..count {
@@ -173,7 +171,7 @@ impl Cluster {
         Ok(connections)
     }
 
-    /// One connection to each node that runs.
+    /// Opens one connection to each running node.
     pub(crate) async fn connections_to_all(&self) -> anyhow::Result<Vec<Connection>> {
         let mut connections = Vec::new();
         for id in self.servers.keys() {
@@ -186,18 +184,18 @@ impl Cluster {
         self.servers.get(&id).map(Server::process_id).context("the node does not run")
     }
 
-    /// SIGKILL for a node.
+    /// Kills a node with SIGKILL.
     pub(crate) fn kill(&mut self, id: usize) {
-        // Dropping it kills it.
+        // Dropping the server kills its process.
         self.servers.remove(&id);
     }
 
-    /// SIGKILL for all nodes, one right after the other.
+    /// Kills all nodes with SIGKILL.
     pub(crate) fn kill_all(&mut self) {
         self.servers.clear();
     }
 
-    /// Starts all nodes again, with the data that they have.
+    /// Restarts all nodes with their existing data.
     pub(crate) fn start_again(&mut self) -> anyhow::Result<()> {
         self.layout.ids().try_for_each(|id| self.start_node(id, Start::Again))
     }
@@ -207,17 +205,17 @@ impl Cluster {
         self.servers.values().map(Server::cpu_us).sum()
     }
 
-    /// Peak memory of the node that needed most.
+    /// Returns the highest peak memory usage of any node.
     pub(crate) fn peak_memory_kib(&self) -> u64 {
         self.servers.values().map(Server::peak_memory_kib).max().unwrap_or(0)
     }
 
-    /// Memory of the node that has most now.
+    /// Returns the highest current memory usage of any node.
     pub(crate) fn memory_kib(&self) -> u64 {
         self.servers.values().map(Server::memory_kib).max().unwrap_or(0)
     }
 
-    /// Syncs of each node between two times of the system's clock.
+    /// Counts each node's syncs between two Unix times.
     pub(crate) fn syncs(&self, from: f64, to: f64) -> anyhow::Result<BTreeMap<usize, usize>> {
         self.servers.iter().map(|(id, server)| Ok((*id, server.syncs(from, to)?))).collect()
     }
@@ -232,7 +230,7 @@ mod tests {
         let data_dir = tempfile::tempdir().expect("a folder");
         let make = |name: &str| std::fs::create_dir(data_dir.path().join(name)).expect("a folder of our own");
         let running = format!("{FOLDER_PREFIX}{}-a", std::process::id());
-        // No process id is that high.
+        // No running process can have the id 4000000000.
         [&running, "raft-tui-peers-4000000000-b", "raft-tui-peers-x", "other"].into_iter().for_each(make);
         remove_left_over(data_dir.path()).expect("it may");
         let left = std::fs::read_dir(data_dir.path()).expect("it is there").flatten();

@@ -1,7 +1,6 @@
-//! `raft-tui attach` on a pseudo-terminal of 120x40, to see what watching costs a cluster.
+//! Runs `raft-tui attach` on a 120x40 pseudo-terminal, to measure its overhead on a cluster.
 //!
-//! Kept true: all that it draws is read, so it never waits for its terminal; it is killed when it is dropped.
-//! Not here: what the dashboard costs by itself (`benches/screen.rs`).
+//! The output is drained so that the console never blocks. The process is killed on drop.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -16,7 +15,7 @@ use crate::recovery::PATIENCE;
 pub(crate) struct Console(Box<dyn Child + Send + Sync>);
 
 impl Console {
-    /// Returns when it shows a leader. Its own files go to `home`.
+    /// Starts a console with `home` as its home directory, and waits until it shows a leader.
     pub(crate) async fn attach(program: &Path, address: &str, home: &Path) -> anyhow::Result<Self> {
         let terminal = native_pty_system().openpty(PtySize { rows: 40, cols: 120, ..PtySize::default() })?;
         let mut command = CommandBuilder::new(program);
@@ -36,14 +35,14 @@ impl Console {
                 drawn.extend_from_slice(&buffer[..count]);
             }
             let _ = tell.send(());
-            // Fails when the console has ended.
+            // The copy fails when the console exits.
             let _ = std::io::copy(&mut screen, &mut std::io::sink());
         });
         timeout(PATIENCE, shown).await.context("the console shows no leader")?.context("the console has ended")?;
         Ok(console)
     }
 
-    /// Fails if it has ended by itself.
+    /// Fails if the console has exited unexpectedly.
     pub(crate) fn check(&mut self) -> anyhow::Result<()> {
         ensure!(self.0.try_wait()?.is_none(), "the console has ended");
         Ok(())

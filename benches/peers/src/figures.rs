@@ -1,14 +1,12 @@
-//! Figures of several rounds, and latencies of many operations, in few numbers.
-//!
-//! Kept true: pure; nothing is made of nothing: no figures give `None`.
+//! Summary statistics for rounds and latencies. An empty input gives `None`.
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-/// Longest latency that is told from longer ones, in microseconds.
+/// The upper limit of the latency histogram.
 const LATENCY_MAX_US: u64 = 3_600_000_000;
 
-/// Least, median and most.
+/// The minimum, median and maximum of a set of values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Spread {
     pub(crate) min: f64,
@@ -28,7 +26,8 @@ impl Spread {
     }
 }
 
-/// Ratios of figures that belong to the same round. A round in which one of them is missing, or the second is 0, has none.
+/// Returns `ours / theirs` for each round. Rounds with a missing value or a zero divisor are
+/// skipped.
 pub(crate) fn ratios(ours: &[(u64, f64)], theirs: &[(u64, f64)]) -> Vec<f64> {
     let other = |round| theirs.iter().find(|(of, figure)| *of == round && *figure > 0.0);
     ours.iter().filter_map(|(round, figure)| Some(figure / other(*round)?.1)).collect()

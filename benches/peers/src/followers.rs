@@ -1,7 +1,7 @@
-//! How long a follower needs until it answers a linearizable read: after a kill, and as a new member with an empty folder.
+//! Measures how long a restarted or new follower takes to serve a linearizable read.
 //!
-//! Kept true: the time counts from the start of its process; nobody writes meanwhile; all systems are asked equally often.
-//! Not here: the whole cluster, and its leader (`recovery.rs`).
+//! The time is measured from the start of its process, without concurrent writes. All systems are
+//! polled at the same rate.
 
 use std::time::{Duration, Instant};
 
@@ -14,11 +14,11 @@ use crate::cluster::{Cluster, System};
 use crate::recovery::PATIENCE;
 use crate::systems::{Kind, Start};
 
-/// From one read to the next. Each has a new client, so that no client's back-off decides.
+/// The interval between read attempts. Each uses a new client to avoid client-specific backoff.
 const TRY_EVERY: Duration = Duration::from_millis(100);
 const TRY_WITHIN: Duration = Duration::from_millis(500);
 
-/// Kills a follower and starts it again; gives seconds.
+/// Kills and restarts a follower. Returns the seconds until it serves a read.
 pub(crate) async fn restart(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
     for id in cluster.layout.ids() {
         first_read(system, cluster, id).await?;
@@ -31,8 +31,8 @@ pub(crate) async fn restart(system: &System, cluster: &mut Cluster) -> anyhow::R
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Kills a follower, and puts a new member in its place; gives the seconds until that votes and answers. All systems are told of
-/// the change before it starts.
+/// Replaces a follower with a new member. Returns the seconds until that member is a voter and
+/// serves a read. In every system, the member is added before its process starts.
 pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::Result<f64> {
     let (leader, old) = (cluster.leader().await?, cluster.follower().await?);
     cluster.kill(old);
@@ -50,7 +50,7 @@ pub(crate) async fn replace(system: &System, cluster: &mut Cluster) -> anyhow::R
     }
     let began = Instant::now();
     cluster.start_node(new, Start::InPlaceOf(old))?;
-    // A member of etcd votes from its start.
+    // A new etcd member is a voter from the start.
     let votes = async { if system.kind == Kind::Etcd { Ok(()) } else { change(format!("promote n{new}")).await } };
     tokio::try_join!(votes, first_read(system, cluster, new))?;
     Ok(began.elapsed().as_secs_f64())
@@ -60,7 +60,7 @@ async fn replace_in_etcd(leader: &str, old: usize, address: &str) -> anyhow::Res
     let mut client = etcd_client::Client::connect([leader], None).await?;
     let listed = client.member_list().await?;
     let old = listed.members().iter().find(|member| member.name() == format!("n{old}")).context("it is no member")?;
-    // It refuses changes until its members have been connected for some seconds.
+    // etcd refuses membership changes until its members have been connected for a few seconds.
     let changed = async {
         while client.member_remove(old.id()).await.is_err() {
             sleep(TRY_EVERY).await;

@@ -1,7 +1,6 @@
-//! Ratios beside their goals.
+//! Compares measured ratios with the performance goals.
 //!
-//! Kept true: pure; a ratio of two measured figures has both from the same round; what was not measured has no row.
-//! Not here: ratios to etcd and NATS that have no goal (`report.rs`), the goals of snapshots (`snapshots.rs`).
+//! Both values of a ratio come from the same round. Goals without a measurement are omitted.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +22,7 @@ enum Goal {
     AtMost(f64),
 }
 
-/// Operations a second, in times those of etcd.
+/// Returns the throughput goal as a multiple of etcd's throughput.
 const fn over_etcd(profile: Profile, nodes: u64, value_bytes: u64, clients: u64) -> Option<f64> {
     #[expect(clippy::match_same_arms, reason = "one line for each goal")]
     Some(match (profile, nodes, value_bytes, clients) {
@@ -45,10 +44,10 @@ const fn over_etcd(profile: Profile, nodes: u64, value_bytes: u64, clients: u64)
     })
 }
 
-/// A figure with its name, and its goal in times that of etcd: at most.
+/// A cost metric's name, its accessor, and its maximum allowed ratio to etcd.
 type Cost<T> = (&'static str, fn(&T) -> f64, f64);
 
-/// Of writes, with these numbers of clients.
+/// The cost goals for writes, each with the client counts that it applies to.
 const WRITE_COSTS: [(Cost<Run>, &[u64]); 4] = [
     (("p50", |run| run.latencies.p50_us as f64, 0.4), &[1]),
     (("p99", |run| run.latencies.p99_us as f64, 0.2), &[64, 256]),
@@ -64,7 +63,7 @@ const RESTART_COSTS: [Cost<Restart>; 5] = [
     ("Disk space", |one| one.disk_mib_a_node, 0.5),
 ];
 
-/// A figure of one measurement over that of another.
+/// The ratio of a metric between two measurements.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Ratio {
     what: String,
@@ -72,12 +71,12 @@ pub(crate) struct Ratio {
     by_round: Vec<f64>,
     median: f64,
     goal: f64,
-    /// Less is better.
+    /// Whether the goal is an upper bound.
     at_most: bool,
     met: bool,
 }
 
-/// All that the figures of a report allow.
+/// Computes every ratio for which the report has data.
 pub(crate) fn of(report: &Report) -> Vec<Ratio> {
     let mut ratios = Ratios { report, all: Vec::new() };
     let loads: BTreeSet<_> = report.runs.iter().map(|run| (run.profile, run.value_bytes, run.clients)).collect();

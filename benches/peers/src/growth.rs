@@ -1,10 +1,8 @@
-//! What many writes do to a cluster: its speed, memory and disk, step by step.
+//! Tracks a cluster's throughput, memory and disk usage over many writes.
 //!
-//! The first half of the writes makes new keys, about a million at most; the rest writes them again. What still grows then is not
-//! the state.
-//!
-//! Kept true: all steps of a round meet the same cluster; a write that fails ends the measurement.
-//! Not here: what a single snapshot costs.
+//! The first half of the writes creates up to about a million keys, and the rest overwrites them,
+//! so any later growth is overhead. All steps of a round use the same cluster. A failed write
+//! aborts the measurement.
 
 use std::time::Instant;
 
@@ -17,7 +15,7 @@ use crate::report::{grouped, spread, table};
 use crate::server::Tracing;
 
 const STEPS: u64 = 10;
-/// No step makes new keys beyond these, except the first.
+/// The limit on distinct keys, which only the first step may exceed.
 const KEYS_MAX: u64 = 1_000_000;
 
 /// One step of one system.
@@ -26,11 +24,11 @@ pub(crate) struct GrowthStep {
     system: &'static str,
     round: u64,
     value_bytes: u64,
-    /// Of this step and all before.
+    /// The cumulative number of writes at the end of this step.
     writes: u64,
     per_second: f64,
     slowest_write_ms: f64,
-    /// Resident after the step, in the node that has most.
+    /// The highest resident memory of any node after the step.
     memory_kib: u64,
     disk_mib_a_node: f64,
 }

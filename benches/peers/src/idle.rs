@@ -1,7 +1,6 @@
-//! What a cluster costs while nobody uses it.
+//! Measures the resource usage of an idle cluster with default timers.
 //!
-//! Kept true: the nodes have their timers as shipped and no client; a cluster that takes no write afterwards has no figure.
-//! Not here: an idle console (`benches/screen.rs`), the goal (`goals.rs`).
+//! The result is discarded unless the cluster still accepts a write afterwards.
 
 use std::time::{Duration, Instant};
 
@@ -14,10 +13,10 @@ use crate::options::Options;
 use crate::report::{grouped, spread, table};
 use crate::server::Tracing;
 
-/// After the first write, so that what follows from it is not counted.
+/// The delay after the initial write, which keeps its cost out of the measurement.
 const SETTLE_FOR: Duration = Duration::from_secs(5);
 
-/// One idle time of one system.
+/// The idle resource usage of one system in one round.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct IdleRun {
     pub(crate) system: &'static str,
@@ -25,7 +24,7 @@ pub(crate) struct IdleRun {
     pub(crate) seconds: u64,
     /// Processor time of all nodes together, in percent of one core.
     pub(crate) cpu_percent: f64,
-    /// Resident at the end, in the node that has most.
+    /// The highest resident memory of any node at the end.
     pub(crate) memory_kib: u64,
 }
 

@@ -1,11 +1,8 @@
-//! The load generator, the same for all systems: clients that ask, wait for the answer, and ask again.
+//! The load generator used for all systems. Each client has at most one operation in flight.
 //!
-//! In a closed loop a client asks again at once. In an open loop every operation has a time at which it is due, whatever the
-//! system does, and its latency counts from then: a system that stalls cannot hide it by slowing down its clients.
-//!
-//! Kept true: each client has at most one operation in flight; an operation that was due is in the figures, even if it was
-//! never sent.
-//! Not here: what an operation is (`client.rs`).
+//! In a closed loop, a client sends again as soon as it has a response. In an open loop, latency is
+//! measured from each operation's scheduled start, so a stalled system cannot hide latency by
+//! slowing its clients. Scheduled operations count even if they were never sent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,14 +15,14 @@ use tokio::time::{sleep, sleep_until, timeout_at};
 use crate::client::{Connection, KEYS};
 use crate::values::Values;
 
-/// How long the last operations may take after the end.
+/// The grace period for operations that are in flight when the load ends.
 const LAST_ANSWERS: Duration = Duration::from_secs(5);
 /// How long a client waits after a failure, so that it does not spin.
 const AFTER_FAILURE: Duration = Duration::from_millis(10);
-/// How often due operations are handed to clients. Shorter than what a timer of tokio can do.
+/// The interval at which due operations are released. It is below Tokio's timer resolution.
 const HAND_OUT_EVERY: Duration = Duration::from_micros(200);
 
-/// What clients do.
+/// The kind of operation that the clients send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
     Write,
@@ -33,25 +30,25 @@ pub(crate) enum Work {
     LeaseRead,
 }
 
-/// How much, of what, for how long.
+/// The parameters of a load.
 #[derive(Clone, Debug)]
 pub(crate) struct Load {
     pub(crate) work: Work,
     pub(crate) clients: u64,
     pub(crate) value_bytes: u64,
-    /// Operations per second of all clients together; `None`: as many as are answered.
+    /// The total operations per second, or `None` for a closed loop.
     pub(crate) per_second: Option<f64>,
-    /// Not measured.
+    /// The time for which the load runs before the measurement starts.
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
 }
 
-/// What clients saw.
+/// The results collected by the clients.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
-    /// Operations that were answered between begin and end.
+    /// The number of operations completed during the measurement.
     pub(crate) done: u64,
-    /// Of all that were due between begin and end.
+    /// The latencies of all operations that were due during the measurement.
     pub(crate) latencies_us: Vec<u64>,
     pub(crate) failed: u64,
     /// The first failure.
@@ -67,14 +64,14 @@ impl Seen {
     }
 }
 
-/// The times of a load, and which operation is next.
+/// The schedule of operations that all clients share.
 struct Schedule {
     started: Instant,
     /// When measuring begins and ends.
     begins: Instant,
     ends: Instant,
     per_second: Option<f64>,
-    /// Operations that are due and that no client has taken; closed at the end.
+    /// Holds one permit per due operation that no client has claimed. Closed when the load ends.
     due: Semaphore,
     taken: AtomicU64,
 }
@@ -86,12 +83,12 @@ impl Schedule {
         Self { started, begins, ends: begins + load.duration, per_second, due, taken }
     }
 
-    /// When the operation of this number is due.
+    /// Returns the scheduled start of operation `number`.
     fn due_at(&self, number: u64, per_second: f64) -> Instant {
         self.started + Duration::from_secs_f64(number as f64 / per_second)
     }
 
-    /// Waits for the next operation; gives when it was due. `None`: the load is over.
+    /// Waits for the next operation and returns its scheduled start, or `None` if the load is over.
     async fn next(&self) -> Option<Instant> {
         let Some(per_second) = self.per_second else {
             let now = Instant::now();
@@ -110,7 +107,7 @@ impl Schedule {
             if now >= self.ends {
                 break self.due.close();
             }
-            // The first one is due at the start.
+            // Add one because the first operation is due at time zero.
             let due = ((now - self.started).as_secs_f64() * per_second) as u64 + 1;
             self.due.add_permits((due - handed_out) as usize);
             handed_out = due;
@@ -118,7 +115,7 @@ impl Schedule {
         }
     }
 
-    /// How long those have waited at the end that were due and that no client had time for.
+    /// Returns how long each due but unsent operation had waited when the load ended.
     fn never_sent_us(&self) -> Vec<u64> {
         let Some(per_second) = self.per_second else { return Vec::new() };
         let numbers = self.taken.load(Ordering::Relaxed)..;
@@ -127,7 +124,7 @@ impl Schedule {
     }
 }
 
-/// One client, from first to last.
+/// Runs one client until the load ends.
 async fn client(
     mut connection: Connection,
     load: Arc<Load>,
@@ -205,10 +202,10 @@ mod tests {
     #[test]
     fn what_was_due_and_never_sent_has_waited_until_the_end() {
         let schedule = schedule(Some(100.0));
-        // Due each 10 ms, 30 in all. 25 were taken.
+        // Thirty operations are due, 10 ms apart, and the clients claimed 25.
         schedule.taken.store(25, Ordering::Relaxed);
         assert_eq!(schedule.never_sent_us(), [50_000, 40_000, 30_000, 20_000, 10_000]);
-        // Those of the warm-up do not count.
+        // Operations that were due during the warm-up are excluded.
         schedule.taken.store(0, Ordering::Relaxed);
         assert_eq!(schedule.never_sent_us().len(), 20);
     }

@@ -1,7 +1,4 @@
-//! The machine: what it is, what its disk does alone, and how busy it was with other things while something was measured.
-//!
-//! Kept true: a measurement that shared the machine shows it.
-//! Not here: single processes (`server.rs`).
+//! Describes the host machine, its raw disk latency, and its background load during a measurement.
 
 use std::fs;
 use std::io::Write as _;
@@ -13,14 +10,14 @@ use serde::Serialize;
 
 use crate::figures::Latencies;
 
-/// A tick of the clock in `/proc`: the same on every Linux that Rust runs on.
+/// The length of a clock tick in `/proc`, which is the same on all supported Linux targets.
 pub(crate) const PROC_TICK_US: f64 = 10_000.0;
-/// Writes that tell what the disk alone can do.
+/// The number of writes used to measure raw disk latency.
 const DISK_WRITES: usize = 200;
 /// File systems that keep their files in memory, where a sync costs nothing.
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 
-/// What the figures belong to.
+/// The machine on which the benchmark runs.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Machine {
     pub(crate) processor: String,
@@ -28,14 +25,14 @@ pub(crate) struct Machine {
     pub(crate) memory_mib: u64,
     pub(crate) kernel: String,
     pub(crate) file_system: String,
-    /// A write of 512 bytes with fdatasync, alone.
+    /// The latency of a 512-byte write followed by `fdatasync`.
     pub(crate) disk: Latencies,
-    /// Average number of processes that ran or waited in the minute before.
+    /// The one-minute load average before the benchmark.
     pub(crate) load_before: f64,
 }
 
 impl Machine {
-    /// Looks at the machine and at the disk below this folder. Refuses a folder in memory.
+    /// Inspects the machine and the disk that holds `folder`. Fails for an in-memory file system.
     pub(crate) fn look(folder: &Path) -> anyhow::Result<Self> {
         let read = |path| fs::read_to_string(path).with_context(|| format!("reading {path}; this needs Linux"));
         let (cpuinfo, meminfo) = (read("/proc/cpuinfo")?, read("/proc/meminfo")?);
@@ -61,12 +58,13 @@ impl Machine {
     }
 }
 
-/// The value of the first line `name : value`.
+/// Returns the value from the first line of the form `name : value`.
 fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     text.lines().find_map(|line| Some(line.strip_prefix(name)?.split_once(':')?.1.trim()))
 }
 
-/// The type of the file system that holds a folder: of the mounts above it, the longest path; of equal ones, the last.
+/// Returns the file system type of `folder`. The longest matching mount point wins, and the last
+/// mount breaks a tie.
 fn file_system(mounts: &str, folder: &Path) -> Option<String> {
     let mounts = mounts.lines().filter_map(|line| {
         let mut words = line.split_whitespace().skip(1);
@@ -89,12 +87,12 @@ fn disk(folder: &Path) -> anyhow::Result<Latencies> {
     Latencies::of(all_us).context("nothing was written")
 }
 
-/// What all processors have done since the machine started, in microseconds.
+/// The CPU time of all cores since boot.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct ProcessorTime {
-    /// Of all processes and the kernel.
+    /// The CPU time used by all processes and the kernel.
     pub(crate) busy_us: f64,
-    /// Taken away by whoever hosts this machine.
+    /// The CPU time stolen by the hypervisor.
     pub(crate) stolen_us: f64,
 }
 

@@ -1,21 +1,5 @@
-//! Compares raft-tui with etcd and NATS JetStream on one machine, in one run. `docs/reference/performance.md` says how to use it.
-//!
-//! | file | what |
-//! | --- | --- |
-//! | `options.rs` | the command line |
-//! | `systems.rs` | how nodes are started, what differs between the systems |
-//! | `cluster.rs`, `server.rs` | clusters of real processes |
-//! | `client.rs`, `load.rs`, `values.rs` | requests, and the load generator |
-//! | `measure.rs`, `recovery.rs` | what is measured, in which order |
-//! | `followers.rs` | a follower that is restarted, or replaced |
-//! | `console.rs` | a console that watches meanwhile |
-//! | `calls.rs` | system calls for one write |
-//! | `growth.rs`, `snapshots.rs` | long runs with a large state |
-//! | `idle.rs` | a cluster without clients |
-//! | `figures.rs`, `goals.rs`, `report.rs` | what becomes of the figures |
-//! | `probe/` | the same parts without Raft, as an upper bound |
-//! | `memory/` | the library against raft-rs and openraft, in this process |
-//! | `machine.rs` | the machine, its disk and its other work |
+//! Compares raft-tui with etcd and NATS JetStream on one machine. See
+//! `docs/reference/performance.md` for usage.
 
 mod calls;
 mod client;
@@ -52,9 +36,9 @@ use options::{Options, Role};
 use report::{BASELINE, Report, SystemNote};
 use systems::Kind;
 
-/// Tells how far the measurements are.
+/// Prints a progress message.
 pub(crate) fn say(text: &str) {
-    // Who has closed standard error wants to hear nothing.
+    // A closed stderr must not stop the benchmark.
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
@@ -69,7 +53,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Measures and reports; false: something could not be measured.
+/// Runs the benchmark and writes the report. Returns `false` if any measurement failed.
 fn run(options: &Options) -> anyhow::Result<bool> {
     if let Some(Role::ProbeNode(node)) = &options.role {
         return node.run().map(|()| true);
@@ -81,7 +65,7 @@ fn run(options: &Options) -> anyhow::Result<bool> {
     let command = std::env::args().collect::<Vec<_>>().join(" ");
     let notes = systems.iter().map(|system| note(system, options.nodes)).collect();
     let mut report = Report::new(command, options, machine, notes);
-    // Processes are started by this thread, which lives to the end.
+    // Spawn all processes from this thread, because they are killed when their parent thread exits.
     let finished = tokio::runtime::Runtime::new()?.block_on(async {
         let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let bench = Bench { options, systems: &systems };
@@ -98,7 +82,7 @@ fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(report.failures.is_empty())
 }
 
-/// All that are measured, in turn.
+/// Returns all systems under test.
 fn systems(options: &Options) -> anyhow::Result<Vec<System>> {
     let ours = System::new(Kind::RaftTui, &options.raft_tui)?;
     let mut systems = vec![ours.clone()];

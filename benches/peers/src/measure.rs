@@ -1,8 +1,7 @@
-//! What is measured, in which order.
+//! Schedules and runs the measurements.
 //!
-//! Kept true: within a round the systems take turns for each measurement, so that whatever else the machine does meets all of
-//! them; each measurement has a new cluster; one that fails is named in the report, and the others go on.
-//! Not here: restarts and lost leaders (`recovery.rs`), what becomes of the figures (`report.rs`).
+//! The systems alternate within a round, so that background load affects them equally. Each
+//! measurement uses a new cluster. A failed measurement is reported and does not stop the others.
 
 use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -27,7 +26,7 @@ use crate::server::{Tracing, UserAndSystem, cpu_us};
 use crate::snapshots;
 use crate::systems::Kind;
 
-/// Before each measurement.
+/// The warm-up time before each measurement.
 pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 /// How long syncs are counted.
 const SYNCS_FOR: Duration = Duration::from_secs(2);
@@ -38,7 +37,7 @@ pub(crate) struct Bench<'a> {
     pub(crate) systems: &'a [System],
 }
 
-/// One measurement.
+/// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
 struct Step {
     profile: Profile,
@@ -49,7 +48,7 @@ struct Step {
 }
 
 impl Step {
-    /// The measurement of a system, still without figures.
+    /// Creates an empty result for this measurement of `system`.
     fn of(self, system: &System) -> Run {
         Run {
             profile: self.profile,
@@ -81,7 +80,7 @@ impl Bench<'_> {
                 memory::round(report, round, Duration::from_secs(options.seconds)).await;
             }
         }
-        // A new cluster for each kill, and the systems take turns.
+        // Each kill uses a new cluster, and the systems alternate.
         for number in 1..=options.failover.unwrap_or(0) {
             let equal = |system: &System| Some(System { flags: system.kind.equal_timers()?, ..system.clone() });
             for system in self.products().cloned().chain(self.products().filter_map(equal)) {
@@ -124,7 +123,7 @@ impl Bench<'_> {
         }
     }
 
-    /// All systems, in reverse order in every other round, so that none always follows the same one.
+    /// Returns the systems, reversed in every other round to reduce ordering bias.
     fn in_turn(&self, round: u64) -> Vec<&System> {
         let mut systems: Vec<_> = self.systems.iter().collect();
         if round.is_multiple_of(2) {
@@ -133,7 +132,7 @@ impl Bench<'_> {
         systems
     }
 
-    /// Each server once, whatever drives it.
+    /// Returns the systems that support the cluster size, without the `raft-tui load` duplicate.
     fn servers(&self) -> impl Iterator<Item = &System> {
         self.systems.iter().filter(|system| !system.own_load && self.options.nodes <= system.kind.nodes_max())
     }
@@ -172,7 +171,7 @@ impl Bench<'_> {
         if options.open_loop {
             for (profile, share) in [(Profile::HalfOfPeak, 0.5), (Profile::MostOfPeak, 0.8)] {
                 for system in self.products() {
-                    // The peak of this round; there is none if all of its measurements failed.
+                    // The round has no peak throughput if all of its measurements failed.
                     if let Some((clients, peak)) = report.peak(system.name(), round, value_bytes) {
                         let step = Step { profile, round, clients, value_bytes, per_second: Some(peak * share) };
                         self.step(report, system, step).await;
@@ -265,7 +264,7 @@ impl Bench<'_> {
         Ok(after.since(before, seen.done, run))
     }
 
-    /// `raft-tui load`, as it is shipped.
+    /// Runs a measurement with `raft-tui load` as the load generator.
     async fn measure_own_load(&self, system: &System, step: Step) -> anyhow::Result<Run> {
         let mut cluster = self.cluster(system, self.tracing(step)).await?;
         let load = async |mix: &str, duration: Duration| -> anyhow::Result<serde_json::Value> {
@@ -346,7 +345,7 @@ impl Bench<'_> {
     }
 }
 
-/// Keeps what was measured, or why it was not.
+/// Adds a result or its error to the report.
 pub(crate) fn keep<T>(report: &mut Report, what: &str, measured: anyhow::Result<T>, add: impl FnOnce(&mut Report, T)) {
     match measured {
         Ok(measured) => add(report, measured),
@@ -358,7 +357,7 @@ pub(crate) fn keep<T>(report: &mut Report, what: &str, measured: anyhow::Result<
     }
 }
 
-/// Processor time until now, in microseconds.
+/// A snapshot of cumulative CPU times.
 #[derive(Clone, Copy, Debug)]
 struct Used {
     servers_us: f64,
@@ -376,7 +375,7 @@ impl Used {
         Self { servers_us, clients_us, machine, at: std::time::Instant::now() }
     }
 
-    /// Adds to a run what was used since `before`.
+    /// Adds the CPU usage since `before` to `run`.
     fn since(self, before: Self, operations: u64, run: Run) -> Run {
         let took_us = (self.at - before.at).as_secs_f64() * 1e6;
         let (servers_us, clients_us) = (self.servers_us - before.servers_us, self.clients_us - before.clients_us);

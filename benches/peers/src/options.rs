@@ -1,7 +1,4 @@
-//! The command line.
-//!
-//! Kept true: what cannot be measured is refused before anything starts.
-//! Not here: what the servers are started with (`systems.rs`).
+//! Parses and validates the benchmark's command line.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -145,7 +142,7 @@ pub(crate) enum Role {
 }
 
 impl Options {
-    /// Refuses what cannot work.
+    /// Rejects invalid combinations of options.
     pub(crate) fn check(&self) -> anyhow::Result<()> {
         ensure!(self.nodes % 2 == 1, "--nodes {}: use 3, 5 or 7", self.nodes);
         ensure!(
@@ -174,7 +171,7 @@ impl Options {
     }
 }
 
-/// Another system, as `--against` takes it.
+/// A system to compare against, as given to `--against`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Peer {
     pub(crate) kind: Kind,

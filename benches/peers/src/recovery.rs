@@ -1,8 +1,7 @@
-//! How long a cluster needs until it answers again: after its leader was killed, and after all nodes were.
+//! Measures the recovery time after the leader or the whole cluster is killed.
 //!
-//! Kept true: what counts is the first answer to an operation that began after the kill; operations begin every 10 ms, at one
-//! node after the other, so that no client's way of trying again decides.
-//! Not here: load (`load.rs`).
+//! Recovery ends at the first response to an operation that started after the kill. Operations go
+//! to the nodes in rotation every 10 ms, so that client retry policies do not affect the result.
 
 use std::ops::Range;
 use std::path::Path;
@@ -23,19 +22,19 @@ use crate::report::{Failover, Restart};
 use crate::server::Tracing;
 use crate::values::Values;
 
-/// From one operation to the next while nothing is answered.
+/// The interval between attempts while the cluster is unavailable.
 const TRY_EVERY: Duration = Duration::from_millis(10);
-/// How long one try to connect to all nodes may take.
+/// The timeout for one attempt to connect to all nodes.
 const CONNECT_WITHIN: Duration = Duration::from_millis(300);
-/// When a cluster counts as lost.
+/// The time within which a cluster must recover.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(2);
-/// Writes at the same time while keys are written.
+/// The number of concurrent writers that populate the keys.
 pub(crate) const WRITERS: u64 = 256;
 
 /// Kills the leader of a new cluster.
 pub(crate) async fn failover(system: &System, options: &Options, number: u64) -> anyhow::Result<Failover> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
-    // At any time between two heartbeats.
+    // Vary the time of the kill relative to the heartbeats.
     sleep(Duration::from_millis(500 + number * 37 % 200)).await;
     let leader = cluster.leader().await?;
     let mut survivors = cluster.connections_to_all().await?;
@@ -56,7 +55,8 @@ pub(crate) async fn failover(system: &System, options: &Options, number: u64) ->
     })
 }
 
-/// Writes keys, kills all nodes, starts them again, and reads. Then restarts a follower, and replaces one.
+/// Writes keys, kills all nodes, starts them again, and reads. Then restarts a follower, and
+/// replaces one.
 pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round: u64) -> anyhow::Result<Restart> {
     let mut cluster = Cluster::start(system, options.nodes, &options.data_dir, Tracing::None).await?;
     let value_bytes = options.value_bytes.first().copied().unwrap_or(256);
@@ -75,7 +75,8 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
                 sleep(TRY_EVERY).await;
             }
         }
-        // A node of raft-tui listens before it lets clients in. New clients ask sooner than one that backs off.
+        // A raft-tui node listens before it accepts clients. Use a new client for each attempt to
+        // avoid backoff.
         loop {
             if let Ok(Ok(connections)) = timeout(CONNECT_WITHIN, cluster.connections_to_all()).await {
                 return connections;
@@ -105,7 +106,7 @@ pub(crate) async fn restart(system: &System, options: &Options, keys: u64, round
     })
 }
 
-/// Returns when the first of many operations is answered.
+/// Keeps starting operations until one succeeds.
 async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<()> {
     let mut next = connections.iter().cycle();
     let mut asked = JoinSet::new();
@@ -130,7 +131,7 @@ async fn first_answer(connections: &[Connection], work: Work) -> anyhow::Result<
     timeout(PATIENCE, answered).await.context("nothing is answered any more")
 }
 
-/// Writes the first keys once each; gives how long the slowest write took.
+/// Writes the keys `0..keys`, and returns the highest latency.
 pub(crate) async fn write_keys(connections: &[Connection], keys: u64, value_bytes: u64) -> anyhow::Result<Duration> {
     Ok(slowest(&write_range(connections, WRITERS, 0..keys, value_bytes).await?))
 }
@@ -139,7 +140,7 @@ pub(crate) fn slowest(times: &[Range<Instant>]) -> Duration {
     times.iter().map(|time| time.end - time.start).max().unwrap_or_default()
 }
 
-/// Writes these keys once each; gives when each write began and ended.
+/// Writes each key in the range once, and returns the start and end time of each write.
 pub(crate) async fn write_range(
     connections: &[Connection],
     clients: u64,
@@ -168,14 +169,14 @@ pub(crate) async fn write_range(
     Ok(times)
 }
 
-/// What the files below a folder take on the disk.
+/// Returns the disk usage of a directory tree.
 pub(crate) fn bytes_below(folder: &Path) -> anyhow::Result<u64> {
     use std::os::unix::fs::MetadataExt as _;
     ensure!(folder.is_dir(), "{} is gone", folder.display());
     let mut sum = 0;
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
-        // What a node removes meanwhile takes nothing.
+        // Ignore files that a node deletes during the scan.
         for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
             match entry.metadata() {
                 Ok(metadata) if metadata.is_dir() => folders.push(entry.path()),

@@ -1,7 +1,7 @@
-//! The report: what was measured, as data for programs and as Markdown for people.
+//! The benchmark report, in JSON and Markdown.
 //!
-//! Kept true: pure; every ratio is of two measurements of the same round, and stands beside what differs in kind.
-//! Not here: measuring (`measure.rs`).
+//! Every ratio compares measurements from the same round, and is shown with the relevant
+//! differences between the systems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -20,14 +20,14 @@ use crate::snapshots::{self, SnapshotRun};
 
 /// Raised when a field of the JSON is renamed or removed.
 const VERSION: u32 = 1;
-/// What the others are compared with.
+/// The names of the systems that form the numerator of each ratio.
 const OURS: [&str; 2] = ["raft-tui", "raft-tui load"];
 /// The names of other builds of raft-tui start with this.
 pub(crate) const BASELINE: &str = "baseline ";
-/// Foreign work that is worth a warning, in cores.
+/// The background CPU usage, in cores, above which the report shows a warning.
 const BUSY_CORES: f64 = 0.1;
 
-/// What clients did, and how.
+/// The kind of load in a measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Profile {
@@ -70,25 +70,25 @@ pub(crate) struct Run {
     pub(crate) round: u64,
     pub(crate) clients: u64,
     pub(crate) value_bytes: u64,
-    /// The given rate; `null`: as fast as possible.
+    /// The requested rate, or `None` for a closed loop.
     pub(crate) target_per_second: Option<f64>,
     pub(crate) per_second: f64,
     #[serde(flatten)]
     pub(crate) latencies: Latencies,
     pub(crate) failed: u64,
     pub(crate) failure: Option<String>,
-    /// Processor time for one operation, of all nodes and of the clients.
+    /// The CPU time per operation, summed over all nodes.
     pub(crate) server_cpu_us: f64,
     pub(crate) client_cpu_us: f64,
-    /// Of the node that needed most.
+    /// The highest peak memory usage of any node.
     pub(crate) peak_memory_kib: u64,
-    /// What other processes and the kernel used meanwhile.
+    /// The CPU usage of other processes and the kernel during the measurement.
     pub(crate) other_cores: f64,
-    /// What the host of this machine took away.
+    /// The CPU capacity stolen by the hypervisor.
     pub(crate) stolen_cores: f64,
 }
 
-/// Syncs for one acknowledged write.
+/// The number of syncs per acknowledged write.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct SyncCount {
     pub(crate) system: String,
@@ -99,17 +99,17 @@ pub(crate) struct SyncCount {
     pub(crate) follower: f64,
 }
 
-/// From the kill of a leader to the next acknowledged write.
+/// The time from killing the leader to the next acknowledged write.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failover {
     pub(crate) system: String,
-    /// Otherwise they are as shipped.
+    /// Whether the systems used equal election timers instead of their defaults.
     pub(crate) equal_timers: bool,
     pub(crate) number: u64,
     pub(crate) ms: f64,
 }
 
-/// From the kill of all nodes to the first linearizable read.
+/// The time from killing all nodes to the first linearizable read.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Restart {
     pub(crate) system: String,
@@ -121,13 +121,13 @@ pub(crate) struct Restart {
     pub(crate) peak_memory_kib: u64,
     pub(crate) disk_mib_a_node: f64,
     pub(crate) seconds: f64,
-    /// From the start of one killed follower to its first linearizable read.
+    /// The time from restarting a follower to its first linearizable read.
     pub(crate) follower_seconds: f64,
-    /// The same for a new member with an empty folder.
+    /// The time from starting an empty new member to its first linearizable read.
     pub(crate) new_member_seconds: f64,
 }
 
-/// A system, as it was measured.
+/// The description of a system in the report.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct SystemNote {
     pub(crate) system: String,
@@ -136,7 +136,7 @@ pub(crate) struct SystemNote {
     pub(crate) settings: String,
 }
 
-/// Everything.
+/// All results of a benchmark run.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     pub(crate) version: u32,
@@ -157,12 +157,12 @@ pub(crate) struct Report {
     pub(crate) snapshots: Vec<SnapshotRun>,
     pub(crate) idle: Vec<IdleRun>,
     pub(crate) in_memory: Vec<MemoryRun>,
-    /// What could not be measured, and why.
+    /// The error messages of the measurements that failed.
     pub(crate) failures: Vec<String>,
 }
 
 impl Report {
-    /// One without figures.
+    /// Creates an empty report.
     pub(crate) fn new(command: String, options: &Options, machine: Machine, systems: Vec<SystemNote>) -> Self {
         Self {
             version: VERSION,
@@ -186,7 +186,7 @@ impl Report {
         }
     }
 
-    /// The number of clients with which a system wrote most in a round, and how much.
+    /// Returns the client count and the rate of a system's highest write throughput in a round.
     pub(crate) fn peak(&self, system: &str, round: u64, value_bytes: u64) -> Option<(u64, f64)> {
         let runs = self.runs.iter().filter(|run| {
             run.profile == Profile::Writes
@@ -208,7 +208,7 @@ impl Report {
         serde_json::to_string_pretty(&WithRatios { report: self, ratios: goals::of(self) })
     }
 
-    /// The report for people.
+    /// Renders the report as Markdown.
     pub(crate) fn markdown(&self) -> String {
         let mut text = String::from("# raft-tui and others\n");
         self.head(&mut text);
@@ -320,7 +320,7 @@ impl Report {
         }
     }
 
-    /// Figures of ours over those of each other system.
+    /// Appends a table of the ratios between raft-tui and each other system.
     fn ratio_table(&self, text: &mut String, runs: &[&Run]) {
         let others: BTreeSet<_> =
             runs.iter().map(|run| run.system.as_str()).filter(|system| !OURS.contains(system)).collect();
@@ -343,7 +343,7 @@ impl Report {
                 };
                 let by_round: Vec<_> =
                     ratios(&|run| run.per_second).iter().map(|ratio| format!("{ratio:.2}")).collect();
-                // A baseline is compared only under the same client.
+                // Compare a baseline only with runs that used the same load generator.
                 if by_round.is_empty() || (other.starts_with(BASELINE) && *ours != OURS[0]) {
                     continue;
                 }
@@ -365,7 +365,7 @@ impl Report {
         self.kinds(text, others.into_iter());
     }
 
-    /// What a ratio compares.
+    /// Appends notes on how the compared systems differ.
     fn kinds<'a>(&self, text: &mut String, others: impl Iterator<Item = &'a str>) {
         text.push('\n');
         let named = others.filter_map(|other| self.systems.iter().find(|note| note.system == other));
@@ -450,7 +450,7 @@ impl Report {
     }
 }
 
-/// Numbers of clients and systems, in the order in which they were measured.
+/// Returns the distinct pairs of client count and system, in order of measurement.
 fn groups(runs: &[&Run]) -> Vec<(u64, String)> {
     let mut groups = Vec::new();
     for run in runs {
@@ -463,7 +463,7 @@ fn groups(runs: &[&Run]) -> Vec<(u64, String)> {
     groups
 }
 
-/// Measurements that belong into one row, in the order of their keys.
+/// Groups measurements by key, in key order.
 pub(crate) fn grouped<T, K: Ord>(all: &[T], key: impl Fn(&T) -> K) -> impl Iterator<Item = (K, Vec<&T>)> {
     let mut groups = BTreeMap::<K, Vec<&T>>::new();
     for one in all {
@@ -472,12 +472,12 @@ pub(crate) fn grouped<T, K: Ord>(all: &[T], key: impl Fn(&T) -> K) -> impl Itera
     groups.into_iter()
 }
 
-/// A cell with one figure of such measurements.
+/// Formats the spread of one metric as a table cell.
 pub(crate) fn spread<T>(of: &[&T], figure: impl Fn(&T) -> f64) -> String {
     show(Spread::of(of.iter().copied().map(figure)))
 }
 
-/// A section with one table; nothing if there are no rows.
+/// Appends a section with one table, unless there are no rows.
 pub(crate) fn table<const N: usize>(
     text: &mut String,
     title: &str,
@@ -507,7 +507,7 @@ fn rule(text: &mut String, columns: usize) {
     line(text, format_args!("|{}", " --- |".repeat(columns)));
 }
 
-/// The median, with the least and the most if there were several.
+/// Formats the median, plus the minimum and maximum if there are several values.
 fn show(spread: Option<Spread>) -> String {
     let Some(Spread { min, median, max }) = spread else { return "-".to_owned() };
     let digits = match median {

@@ -1,4 +1,4 @@
-//! Reports of figures that are made up.
+//! Tests the report with synthetic measurements.
 
 use clap::Parser as _;
 

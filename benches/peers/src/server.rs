@@ -1,8 +1,7 @@
-//! Processes of nodes: started, killed by their ids, and measured.
+//! Starts, kills and measures node processes.
 //!
-//! Kept true: a node ends with this program, however that ends: it is killed when its `Server` is dropped, and by the kernel
-//! when this program dies first.
-//! Not here: what nodes are started with (`systems.rs`), the machine as a whole (`machine.rs`).
+//! A node never outlives the benchmark. It is killed when its `Server` is dropped, or by the kernel
+//! if the benchmark dies.
 
 use std::fs::{self, File, OpenOptions};
 use std::net::TcpListener;
@@ -16,12 +15,12 @@ use anyhow::{Context as _, bail};
 use crate::machine::PROC_TICK_US;
 use crate::systems::Ports;
 
-/// Ports are looked for from here on, below those that the system gives to outgoing connections.
+/// The ports to allocate from, which are below the ephemeral range.
 const PORTS: std::ops::Range<u16> = 12_000..32_000;
-/// Lines of a node's log that an error shows.
+/// The number of log lines included in an error about a node.
 const LAST_LINES: usize = 5;
 
-/// What a node runs under.
+/// The strace mode in which a node runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Tracing {
     None,
@@ -35,8 +34,8 @@ pub(crate) enum Tracing {
 const SYNC_CALLS: &str = "fsync,fdatasync,sync_file_range,msync,syncfs,sync";
 
 impl Tracing {
-    /// The program in front of a node's program. With `-D` strace is not the parent, so that the node keeps the process id; and
-    /// only the calls that are named stop it (`--seccomp-bpf`).
+    /// Returns the strace command that wraps a node. `-D` lets the node keep the spawned process
+    /// id, and `--seccomp-bpf` limits the overhead to the traced calls.
     fn prefix(&self, record: &Path) -> Vec<String> {
         let strace = ["strace", "-D", "-f", "--seccomp-bpf", "-qq"].map(str::to_owned);
         let more = match self {
@@ -70,7 +69,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a program. Call it from the main thread: the kernel kills the process when the thread that started it ends.
+    /// Starts a program. Call it from the main thread: the kernel kills the process when the thread
+    /// that started it ends.
     pub(crate) fn start(program: &Path, arguments: &[String], tracing: &Tracing, log: PathBuf) -> anyhow::Result<Self> {
         let record = log.with_extension("syncs");
         let file = || -> anyhow::Result<File> { Ok(OpenOptions::new().create(true).append(true).open(&log)?) };
@@ -87,7 +87,7 @@ impl Server {
         Ok(Self { child, log, record })
     }
 
-    /// Fails with the end of its log if the process has ended.
+    /// Fails with the last log lines if the process has exited.
     pub(crate) fn check(&mut self) -> anyhow::Result<()> {
         let Some(status) = self.child.try_wait()? else { return Ok(()) };
         bail!("a node ended with {status}: {}", self.last_lines())
@@ -97,39 +97,37 @@ impl Server {
         self.child.id()
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the node's log.
     pub(crate) fn last_lines(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(LAST_LINES)..].join(" | ")
     }
 
-    /// SIGKILL, and waits for the end.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Processor time of all its threads so far, in microseconds.
+    /// Returns the CPU time used by all threads of the process.
     pub(crate) fn cpu_us(&self) -> f64 {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap_or_default();
         cpu_us(&stat, UserAndSystem::Own)
     }
 
-    /// The most memory that it has had at once, in KiB.
     pub(crate) fn peak_memory_kib(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap_or_default();
         peak_memory_kib(&status).unwrap_or(0)
     }
 
-    /// The memory that it has now, in KiB.
     pub(crate) fn memory_kib(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap_or_default();
         kib(&status, "VmRSS:").unwrap_or(0)
     }
 
-    /// How many syncs began between two times of the system's clock, in seconds since 1970.
+    /// Counts the syncs that started between two Unix times, given in seconds.
     pub(crate) fn syncs(&self, from: f64, to: f64) -> anyhow::Result<usize> {
         let text = fs::read_to_string(&self.record).with_context(|| format!("reading {}", self.record.display()))?;
         Ok(syncs(&text, from, to))
@@ -142,17 +140,17 @@ impl Drop for Server {
     }
 }
 
-/// Whose time `/proc/PID/stat` is asked for.
+/// Selects the CPU time fields to read from `/proc/PID/stat`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum UserAndSystem {
     Own,
-    /// Of children that have ended.
+    /// The CPU time of child processes that have exited.
     Children,
 }
 
-/// Processor time out of the text of a `/proc/PID/stat`, in microseconds; 0 where the process is gone.
+/// Parses the CPU time from the contents of `/proc/PID/stat`. Returns 0 if the process is gone.
 pub(crate) fn cpu_us(stat: &str, whose: UserAndSystem) -> f64 {
-    // The name is in parentheses and may hold anything.
+    // Skip the process name, which is in parentheses and may contain any character.
     let fields: Vec<_> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let first = match whose {
         UserAndSystem::Own => 11,
@@ -171,8 +169,8 @@ fn kib(status: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// Lines are `PID SECONDS.MICROSECONDS fdatasync(7) = 0`. A call during which another thread was seen has two lines, of which the
-/// second holds `resumed>`.
+/// Counts the syncs in strace lines such as `PID SECONDS.MICROSECONDS fdatasync(7) = 0`. A call
+/// that overlaps with another thread's has a second line containing `resumed>`, which is skipped.
 fn syncs(record: &str, from: f64, to: f64) -> usize {
     let began = |line: &&str| {
         let mut words = line.split_whitespace();
@@ -183,8 +181,9 @@ fn syncs(record: &str, from: f64, to: f64) -> usize {
     record.lines().filter(began).count()
 }
 
-/// Ports on 127.0.0.1 that are free now, and were not given out just before: clients of the last cluster may still dial those.
-/// The search begins by the id of this process, so that two runs at once rarely meet.
+/// Finds free ports on 127.0.0.1. Recent ports are skipped, because old clients may still connect
+/// to them. The search starts at an offset based on the process id, so concurrent runs rarely
+/// collide.
 pub(crate) fn free_ports(nodes: u64) -> anyhow::Result<Vec<Ports>> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let count = u32::from(PORTS.end - PORTS.start);

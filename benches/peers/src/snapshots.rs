@@ -1,10 +1,9 @@
-//! What clients of raft-tui notice of the snapshots of a large state.
+//! Measures how snapshots of a large state affect raft-tui's clients.
 //!
-//! All keys are written while a follower is down. Then they are written again, while that follower is sent a snapshot and the
-//! nodes take theirs as shipped. A node takes one while its folder of snapshots has a temporary file.
-//!
-//! Kept true: a write or a gap that touches a snapshot of any node counts as during it; a run without a snapshot fails.
-//! Not here: other systems.
+//! All keys are written while a follower is down. They are then overwritten while that follower
+//! receives a snapshot and the nodes take their regular snapshots. A snapshot is in progress while
+//! a node's snapshot directory has a temporary file. Any write or gap that overlaps a snapshot is
+//! attributed to it. A run without a snapshot fails.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -24,16 +23,16 @@ use crate::systems::Start;
 
 const CLIENTS: u64 = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// This still belongs to a snapshot: the node removes the one before, and shortens its log.
+/// The extra time attributed to a snapshot, for deleting the previous one and compacting the log.
 const AFTERWARDS: Duration = Duration::from_millis(250);
 
-/// One run, in three parts.
+/// The results of one snapshot benchmark.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct SnapshotRun {
     round: u64,
     keys: u64,
     value_bytes: u64,
-    /// From the start of the follower until it had applied all that it had missed.
+    /// The time from the follower's start until it had caught up.
     caught_up_seconds: f64,
     sent: Part,
     taken: Part,
@@ -45,12 +44,12 @@ struct Part {
     writes: usize,
     #[serde(flatten)]
     latencies: Latencies,
-    /// Between two acknowledgements, to whichever clients.
+    /// The longest time between two consecutive acknowledgements across all clients.
     longest_gap_us: u64,
 }
 
 impl Part {
-    /// Of the writes and gaps that belong to it. `writes` are in the order of their ends.
+    /// Summarizes the writes and gaps that `belongs` selects. `writes` must be sorted by end time.
     fn of(writes: &[Range<Instant>], belongs: impl Fn(&Range<Instant>) -> bool) -> Option<Self> {
         let us = |time: Range<Instant>| (time.end - time.start).as_micros() as u64;
         let own: Vec<_> = writes.iter().filter(|time| belongs(time)).cloned().map(us).collect();
@@ -99,7 +98,7 @@ async fn catch_up(system: &System, cluster: &Cluster, id: usize, index: u64) -> 
     Ok(began..Instant::now())
 }
 
-/// Notes when snapshots are taken, until a folder cannot be read.
+/// Records the time range of each snapshot. Returns only if a directory cannot be read.
 async fn watch(folders: &[PathBuf], snapshots: &mut Vec<Range<Instant>>) -> std::io::Error {
     loop {
         let before = Instant::now();

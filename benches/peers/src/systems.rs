@@ -1,14 +1,13 @@
-//! The systems: how their nodes are started, and what differs in kind between them.
+//! The command lines and configuration of the systems under test.
 //!
-//! Kept true: all run as they are shipped, but for what must be set to make a cluster that syncs before it acknowledges; the
-//! report shows the whole command line and configuration.
-//! Not here: processes (`server.rs`), requests (`client.rs`).
+//! Each system uses its defaults, except for the settings needed to form a cluster that syncs
+//! before it acknowledges. The report includes the full command line and configuration.
 
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-/// A system.
+/// The kind of system under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) enum Kind {
     RaftTui,
@@ -27,7 +26,8 @@ impl Kind {
         }
     }
 
-    /// What it does that the others do not, and the other way round. Belongs beside every ratio.
+    /// Describes how the system's work differs from the others'. The report shows this with every
+    /// ratio.
     pub(crate) const fn differs(self) -> &'static str {
         match self {
             Self::RaftTui => "a key-value store that keeps the newest value of each key in memory",
@@ -37,12 +37,13 @@ impl Kind {
         }
     }
 
-    /// Whether a read can be told to see all acknowledged writes.
+    /// Returns whether the system supports linearizable reads.
     pub(crate) const fn reads(self) -> bool {
         !matches!(self, Self::Nats | Self::Probe)
     }
 
-    /// Flags for an election timeout of 150 to 300 ms, with heartbeats and ticks of 10 ms. NATS has none.
+    /// Flags for an election timeout of 150 to 300 ms, with heartbeats and ticks of 10 ms. NATS has
+    /// none.
     pub(crate) const fn equal_timers(self) -> Option<&'static [&'static str]> {
         match self {
             Self::RaftTui => Some(&["--election-timeout", "150ms", "--heartbeat", "10ms"]),
@@ -67,7 +68,7 @@ pub(crate) struct Ports {
     pub(crate) peers: u16,
 }
 
-/// Where the nodes of a cluster are. Ids begin at 1.
+/// The ports and directories of a cluster's nodes. Node ids start at 1.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) folder: PathBuf,
@@ -91,7 +92,7 @@ impl Layout {
         format!("127.0.0.1:{}", self.ports[id - 1].peers)
     }
 
-    /// One text a node, separated by commas.
+    /// Joins `text(id)` for all nodes with commas.
     fn each(&self, text: impl Fn(usize) -> String) -> String {
         self.each_but(&[], text)
     }
@@ -109,7 +110,7 @@ impl Layout {
         Path::new(&self.data_dir(id)).join("snap")
     }
 
-    /// The configuration file of a node, where it has one.
+    /// Returns the path of a node's configuration file.
     pub(crate) fn config_path(&self, id: usize) -> PathBuf {
         self.folder.join(format!("n{id}.conf"))
     }
@@ -118,11 +119,11 @@ impl Layout {
 /// How a node starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Start {
-    /// With an empty folder, in a new cluster.
+    /// Start with an empty data directory in a new cluster.
     First,
-    /// With the data that it has.
+    /// Restart with the existing data.
     Again,
-    /// With an empty folder, as the new member that replaces this one.
+    /// Start with an empty data directory as the replacement for the given member.
     InPlaceOf(usize),
 }
 
@@ -173,7 +174,7 @@ fn etcd(layout: &Layout, id: usize, start: Start) -> Vec<String> {
         ("--initial-advertise-peer-urls", peers),
         ("--initial-cluster", layout.each_but(&gone, |id| format!("n{id}=http://{}", layout.peer_address(id)))),
         ("--initial-cluster-state", state.to_owned()),
-        // As shipped, it refuses writes from 2 GiB on; this is the most that its makers suggest.
+        // By default, etcd refuses writes above 2 GiB. The recommended maximum is 8 GiB.
         ("--quota-backend-bytes", (8_u64 << 30).to_string()),
         ("--logger", "zap".to_owned()),
         ("--log-level", "warn".to_owned()),
@@ -181,7 +182,7 @@ fn etcd(layout: &Layout, id: usize, start: Start) -> Vec<String> {
     pairs.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value]).collect()
 }
 
-/// The text of a node's configuration file; `None` where flags are enough.
+/// Returns the contents of a node's configuration file, or `None` if the system needs none.
 pub(crate) fn config(kind: Kind, layout: &Layout, id: usize) -> Option<String> {
     if kind != Kind::Nats {
         return None;

@@ -1,11 +1,11 @@
-//! The values that are written: random bytes, which no system can compress.
+//! Generates incompressible random values, which are the same in every run.
 //!
-//! Kept true: making a value costs no copy, so it hardly counts in the processor time of clients; each run writes the same.
+//! Values are slices of a shared pool, so they add almost nothing to the clients' CPU time.
 
 use bytes::Bytes;
 use raft_tui::raft::rng::Rng;
 
-/// Values begin at random places of this many bytes. It is much more than what compression looks back at.
+/// The size of the random pool, which is much larger than a compression window.
 const POOL_BYTES: usize = 4 << 20;
 
 /// A source of values; clones share the bytes.
@@ -23,7 +23,7 @@ impl Values {
         Self { pool: pool.into(), value_bytes: value_bytes as usize, rng }
     }
 
-    /// The same source with other values, for a client of its own.
+    /// Returns a generator for `client` that shares the pool but yields different values.
     pub(crate) fn fork(&self, client: u64) -> Self {
         Self { rng: self.rng.fork(client), ..self.clone() }
     }

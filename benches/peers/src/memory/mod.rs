@@ -1,8 +1,7 @@
-//! raft-tui against other libraries, in this process: no disk, no sockets. There are always three nodes and commands of 256 B.
+//! Compares raft-tui with other Raft libraries in memory, with three nodes and 256-byte commands.
 //!
-//! Kept true: the libraries take turns within a round; one loop drives all cores, and one all clusters; only commands that
-//! were applied count.
-//! Not here: the libraries (`ours.rs`, `raft_rs.rs`, `open_raft.rs`), ratios (`goals.rs`).
+//! The libraries alternate within a round and share the same driver loops. Only applied commands
+//! are counted.
 
 mod open_raft;
 mod ours;
@@ -21,12 +20,12 @@ use crate::systems::Kind;
 
 pub(crate) const COMMAND_BYTES: u64 = 256;
 const NODES: u64 = 3;
-/// Turns between two looks at the clock.
+/// The number of proposal batches between two reads of the clock.
 const TURNS: u64 = 64;
-/// Logs are compacted each time so many entries were applied, and keep so many.
+/// The number of applied entries between two log compactions.
 const COMPACT_EVERY: u64 = 50_000;
 const KEEP_ENTRIES: u64 = 5_000;
-/// How long the last commands may take after the end.
+/// The grace period for commands that are in flight when the load ends.
 const LAST_ANSWERS: Duration = Duration::from_secs(10);
 
 const ABOUT: &str = "Three nodes, commands of 256 B.\n\n\
@@ -38,7 +37,7 @@ const ABOUT: &str = "Three nodes, commands of 256 B.\n\n\
     client, which has sessions and time-outs and finds the leader. openraft has a queue as its log and calls as its network, \
     and its leader is called directly.";
 
-/// What is compared.
+/// The layer at which the libraries are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Layer {
@@ -61,14 +60,14 @@ pub(crate) struct MemoryRun {
     pub(crate) layer: Layer,
     pub(crate) system: &'static str,
     pub(crate) round: u64,
-    /// Proposals of a turn, or clients.
+    /// The batch size for cores, or the number of clients for clusters.
     pub(crate) in_flight: u64,
     pub(crate) per_second: f64,
 }
 
-/// Cores of which the first leads, with the messages between them.
+/// A set of connected Raft cores, with the first as leader.
 trait Cores {
-    /// Proposes so often, and delivers until all is quiet.
+    /// Submits a batch of proposals, and delivers messages until none are left.
     fn turn(&mut self, proposals: u64, command: &Bytes) -> anyhow::Result<()>;
 
     /// The index up to which the leader has applied.
@@ -79,7 +78,7 @@ trait Cores {
     fn first_index(&self) -> u64;
 }
 
-/// A way into a cluster.
+/// A client of an in-process cluster.
 trait Submit: Clone + Send + 'static {
     /// Returns when the leader has applied the command.
     fn apply(&self, command: Bytes) -> impl Future<Output = anyhow::Result<()>> + Send;
@@ -110,7 +109,7 @@ fn command() -> Bytes {
     vec![7; COMMAND_BYTES as usize].into()
 }
 
-/// Proposals a second, after a warm-up.
+/// Measures the proposals per second after a warm-up.
 async fn cores(cores: anyhow::Result<impl Cores>, proposals: u64, duration: Duration) -> anyhow::Result<f64> {
     let (mut cores, command, begins) = (cores?, command(), Instant::now() + WARM_UP);
     let (mut done, mut took) = (0, Duration::ZERO);
@@ -122,13 +121,14 @@ async fn cores(cores: anyhow::Result<impl Cores>, proposals: u64, duration: Dura
             done += TURNS * proposals;
         }
         ensure!(cores.applied() == before + TURNS * proposals, "not all proposals were applied");
-        // Lets Ctrl-C through.
+        // Yield so that Ctrl-C can be handled.
         tokio::task::yield_now().await;
     }
     Ok(done as f64 / took.as_secs_f64())
 }
 
-/// Commands a second of clients with one in flight each. Unlike `load.rs` it has no timer for each: at these rates that shows.
+/// Measures the commands per second of closed-loop clients. There are no per-command timers,
+/// because their overhead would be significant at these rates.
 async fn clients(cluster: impl Submit, count: u64, duration: Duration) -> anyhow::Result<f64> {
     let begins = Instant::now() + WARM_UP;
     let ends = begins + duration;

@@ -1,8 +1,7 @@
-//! A cluster of openraft in this process: a queue as its log, calls as its network, a machine that counts bytes.
+//! An in-process openraft cluster with an in-memory log and a state machine that counts bytes.
 //!
-//! Kept true: commands are shared, not copied; appends are pipelined; it takes snapshots as often as raft-tui, and keeps as many
-//! entries. All else is as shipped.
-//! Not here: what is timed (`mod.rs`).
+//! Commands are not copied, appends are pipelined, and the snapshot settings match raft-tui's. All
+//! other settings are defaults.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::{Bound, RangeBounds};
@@ -54,7 +53,7 @@ struct Log {
 }
 
 impl Log {
-    /// How many of the entries have a lower index.
+    /// Returns the number of entries before `index`.
     fn below(&self, index: u64) -> usize {
         let first = self.entries.front().map_or(0, |entry| entry.log_id.index);
         (index.saturating_sub(first) as usize).min(self.entries.len())
@@ -203,7 +202,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// The way to one node.
+/// A connection to one node.
 struct Link(Node);
 
 impl RaftNetworkV2<Types> for Link {
@@ -251,7 +250,7 @@ impl Submit for Node {
     }
 }
 
-/// Commands a second of a new cluster.
+/// Measures the commands per second of a new cluster.
 pub(super) async fn cluster(clients: u64, duration: Duration) -> anyhow::Result<f64> {
     let ours = Options::new(NodeId(1), Configuration::first(NODES));
     let config = Config {

@@ -1,7 +1,4 @@
-//! raft-tui in memory: its cores by hand, and its cluster as a program embeds it.
-//!
-//! Kept true: all options are as shipped.
-//! Not here: what is timed (`mod.rs`).
+//! Runs raft-tui in memory with default options, as bare cores and as an embedded cluster.
 
 use std::collections::VecDeque;
 use std::io;
@@ -43,7 +40,7 @@ impl Group {
         Ok(group)
     }
 
-    /// Does what a node asks for, until it asks for nothing.
+    /// Processes a node's effects until it has none left.
     fn settle(&mut self, place: usize) {
         let node = &mut self.nodes[place];
         loop {
@@ -66,7 +63,8 @@ impl Group {
         }
     }
 
-    /// Each node takes all messages that wait before it acts.
+    /// Delivers messages in batches, so that each node receives all pending messages before it
+    /// acts.
     fn deliver(&mut self) {
         loop {
             (0..self.nodes.len()).for_each(|place| self.settle(place));
@@ -143,7 +141,7 @@ impl Submit for raft_tui::Client {
     }
 }
 
-/// Commands a second of a new cluster.
+/// Measures the commands per second of a new cluster.
 pub(super) async fn cluster(clients: u64, duration: Duration) -> anyhow::Result<f64> {
     let cluster = raft_tui::Cluster::builder().nodes(NODES).in_memory().machine(|| Counter(0)).start().await?;
     let rate = super::clients(cluster.client(), clients, duration).await;

@@ -1,7 +1,7 @@
-//! Cores of raft-rs, driven as those of raft-tui are.
+//! Drives raft-rs cores in the same way as raft-tui's cores.
 //!
-//! Kept true: commands are shared, not copied; messages may be as large as those of raft-tui; nothing is logged or encoded.
-//! Not here: what is timed (`mod.rs`).
+//! Commands are not copied, the message size limit matches raft-tui's, and nothing is logged or
+//! encoded.
 
 use anyhow::ensure;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use raft::{Config, RawNode, StateRole};
 
 use super::{COMPACT_EVERY, Cores, KEEP_ENTRIES, NODES};
 
-/// As shipped, a message has one entry.
+/// The message size limit. By default, raft-rs sends only one entry per message.
 const MESSAGE_BYTES: u64 = 1 << 20;
 
 pub(super) struct Group {
@@ -34,7 +34,7 @@ impl Group {
         Ok(group)
     }
 
-    /// Does what a node asks for, until it asks for nothing.
+    /// Processes a node's ready state until it has none left.
     fn settle(&mut self, place: usize) -> raft::Result<()> {
         let node = &mut self.nodes[place];
         while node.has_ready() {
@@ -55,7 +55,8 @@ impl Group {
         Ok(())
     }
 
-    /// Each node takes all messages that wait before it acts.
+    /// Delivers messages in batches, so that each node receives all pending messages before it
+    /// acts.
     fn deliver(&mut self) -> anyhow::Result<()> {
         loop {
             (0..self.nodes.len()).try_for_each(|place| self.settle(place))?;
@@ -73,7 +74,7 @@ impl Cores for Group {
     fn turn(&mut self, proposals: u64, command: &Bytes) -> anyhow::Result<()> {
         let (messages, each) = if self.is_batched { (1, proposals) } else { (proposals, 1) };
         for _ in 0..messages {
-            // `propose` makes such a message too, but needs a copy of the command.
+            // Build the message directly, because `propose` would copy the command.
             let entries = (0..each).map(|_| Entry { data: command.clone(), ..Entry::default() }).collect();
             self.nodes[0].step(Message {
                 msg_type: MessageType::MsgPropose,

@@ -1,7 +1,7 @@
-//! One connection to the leader of the probe, shared by many clients.
+//! A connection to the probe cluster's leader, shared by many clients.
 //!
-//! Kept true: writes that wait leave in one frame; they are acknowledged in their order; all fail when the connection does.
-//! Not here: time-outs, or trying again.
+//! Pending writes are batched into one frame and acknowledged in order. They all fail if the
+//! connection fails. There are no timeouts or retries.
 
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -43,7 +43,7 @@ async fn send(
     sent: UnboundedSender<Done>,
 ) -> anyhow::Result<()> {
     while let Some(first) = waiting.recv().await {
-        // Clients that were answered together get their turn, and so into the same frame.
+        // Yield so that clients that were acknowledged together can join the same frame.
         tokio::task::yield_now().await;
         let mut commands = Vec::new();
         for (command, done) in std::iter::successors(Some(first), |_| waiting.try_recv().ok()) {

@@ -1,9 +1,8 @@
-//! The probe: the parts of raft-tui (tokio, bincode, fjall) without Raft. It shows what this machine allows such a design.
+//! A minimal replicated log that gives an upper bound for raft-tui's performance on this machine.
 //!
-//! Node 1 always leads. Each node is a process with one thread for the network and one for the disk, beside fjall's worker.
-//!
-//! Kept true: a write is acknowledged only when a majority has synced it.
-//! Not here: terms, elections, sessions, a state machine, snapshots, reads, or a way back after any failure.
+//! This probe uses tokio, bincode and fjall, but not Raft. Node 1 is always the leader, and a write
+//! is acknowledged once a majority has synced it. Each node is a process with a network thread, a
+//! disk thread and fjall's worker. There are no elections, reads, snapshots or failure recovery.
 
 mod client;
 mod node;

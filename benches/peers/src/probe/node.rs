@@ -1,8 +1,7 @@
-//! A node of the probe: the leader, or a follower.
+//! The leader and the followers of the probe cluster.
 //!
-//! Kept true: the leader syncs while its followers do; the commands of a turn are encoded once and handed over whole; a node
-//! whose disk or peer fails ends, so that a smaller cluster is never measured.
-//! Not here: frames (`wire.rs`), the disk (`store.rs`).
+//! The leader syncs in parallel with its followers, and encodes each batch only once. A node exits
+//! if its disk or a peer fails, so that a degraded cluster is never measured.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -22,7 +21,7 @@ use super::wire::{self, Incoming, Outgoing};
 
 const CONNECT_AGAIN: Duration = Duration::from_millis(10);
 
-/// The tasks of a node. It ends with the first of them.
+/// The tasks of a node. The node exits when any task finishes.
 type Tasks = JoinSet<anyhow::Result<()>>;
 
 /// What a node is started with.
@@ -37,9 +36,9 @@ pub(crate) struct ProbeNode {
     data_dir: PathBuf,
 }
 
-/// What the leader hears.
+/// An input to the leader's event loop.
 enum Event {
-    /// With these, the connection has brought `so_far` commands.
+    /// A batch of commands. `so_far` is the connection's total, including this batch.
     Commands {
         commands: Vec<Bytes>,
         so_far: u64,
@@ -102,7 +101,7 @@ async fn connect(address: SocketAddr) -> TcpStream {
     }
 }
 
-/// Passes on the commands of a client, until it leaves.
+/// Forwards a client's commands to the leader's event loop until the client disconnects.
 async fn listen(mut incoming: Incoming, client: Outgoing, events: UnboundedSender<Event>) -> anyhow::Result<()> {
     let mut so_far = 0;
     loop {
@@ -112,7 +111,8 @@ async fn listen(mut incoming: Incoming, client: Outgoing, events: UnboundedSende
     }
 }
 
-/// Each turn of the leader takes all that has happened, appends what is new, and acknowledges what a majority has.
+/// Runs the leader's event loop, which appends new commands in batches and acknowledges those that
+/// a majority has synced.
 async fn turns(
     mut heard: UnboundedReceiver<Event>,
     followers: Vec<Outgoing>,
@@ -139,7 +139,7 @@ async fn turns(
         }
         let committed = on_a_majority(&synced);
         while let Some((_, so_far, client)) = unanswered.pop_front_if(|(index, ..)| *index <= committed) {
-            // The client may have left.
+            // The client may have disconnected.
             let _ = client.send(wire::frame(&so_far)?);
         }
     }

@@ -1,7 +1,6 @@
-//! The log of a node of the probe: one key in fjall for each command, as in raft-tui.
+//! The append-only log of a probe node, with one fjall key per command.
 //!
-//! Kept true: all that waits goes into one batch with one sync; only what is synced is told.
-//! Not here: reading the log, or making it shorter.
+//! All pending commands are written in one batch, and reported only after it is synced.
 
 use std::path::Path;
 use std::sync::mpsc::Receiver;
@@ -11,7 +10,7 @@ use fjall::config::{BlockSizePolicy, CompressionPolicy, FilterPolicy};
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
 const MEMTABLE_BYTES: u64 = 16 << 20;
-/// Each node's memtable is larger by this than that of the one before, so that they do not flush in step.
+/// The difference between the nodes' memtable sizes, which keeps them from flushing together.
 const MEMTABLE_STEP_BYTES: u64 = 2 << 20;
 const BLOCK_BYTES: u32 = 32 << 10;
 
@@ -21,7 +20,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Without filters and compression, which raft-tui does not pay for either.
+    /// Creates the log without filters or compression, to match raft-tui's configuration.
     pub(super) fn create(folder: &Path, id: usize) -> anyhow::Result<Self> {
         let database = Database::builder(folder).worker_threads(1).journal_compression(CompressionType::None).open()?;
         let log = database.keyspace("log", || {
@@ -34,7 +33,7 @@ impl Store {
         Ok(Self { log, database })
     }
 
-    /// Appends until nobody sends any more. After each sync it tells how many commands the log has.
+    /// Appends commands until the channel closes, and reports the log's length after each sync.
     pub(super) fn append(
         &self,
         waiting: &Receiver<Vec<Bytes>>,

@@ -1,9 +1,8 @@
-//! The frames of the probe: four bytes of length, then bincode.
+//! The probe's wire format: a four-byte length followed by bincode.
 //!
-//! Batches of commands go from clients to the leader, and from there to followers. Back comes how many are done so far.
-//!
-//! Kept true: all frames that wait for a connection leave in one write.
-//! Not here: handshakes, checksums, limits. It only speaks to itself, on loopback.
+//! Requests are batches of commands, and responses are cumulative counts. Pending frames are sent
+//! in one write. There are no handshakes, checksums or limits, because the probe runs only on
+//! loopback.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -15,10 +14,10 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 const READ_BYTES: usize = 256 << 10;
 
-/// Takes frames for a connection.
+/// The sending half of a connection.
 pub(super) type Outgoing = UnboundedSender<Bytes>;
 
-/// Gives what the other side sent.
+/// The receiving half of a connection.
 pub(super) struct Incoming {
     reader: BufReader<OwnedReadHalf>,
     body: Vec<u8>,
@@ -41,7 +40,8 @@ pub(super) fn frame(value: &impl Serialize) -> anyhow::Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// Both directions of a connection. A task writes until the connection fails or nobody can send any more.
+/// Splits a connection, and spawns a writer task that runs until an error or until all senders
+/// drop.
 pub(super) fn split(stream: TcpStream) -> anyhow::Result<(Incoming, Outgoing)> {
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.into_split();
