@@ -30,7 +30,7 @@ fn read_thread_files(process: &str, file: &str) -> Vec<String> {
     threads.filter_map(|thread| std::fs::read_to_string(thread.path().join(file)).ok()).collect()
 }
 
-/// Processor time of a process and of its children, in nanoseconds.
+/// The CPU time of a process and of its children, in nanoseconds.
 fn cpu_ns(process: &str) -> [u64; 2] {
     let own = |process: &str| -> u64 {
         read_thread_files(process, "schedstat")

@@ -309,7 +309,7 @@ impl App {
             let events = tokio::select! {
                 biased;
                 name = signals.next() => return ExitReason::Signal(name),
-                heard = self.screen.next() => match heard {
+                input_event = self.screen.next() => match input_event {
                     Some(event) => vec![event],
                     None => return ExitReason::TerminalClosed,
                 },
@@ -493,7 +493,7 @@ impl App {
                 self.theme.next();
                 return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() }));
             }
-            Effect::StartDrill(wish) => self.drills.start(wish),
+            Effect::StartDrill(request) => self.drills.start(request),
             Effect::AbortDrill => self.drills.abort(),
             Effect::AnswerDrill => self.drills.answer(),
             Effect::Mouse(is_used) => self.screen.use_mouse(is_used).map_err(|_| ExitReason::TerminalClosed)?,

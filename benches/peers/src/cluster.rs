@@ -200,7 +200,7 @@ impl Cluster {
         self.layout.ids().try_for_each(|id| self.start_node(id, Start::Again))
     }
 
-    /// Processor time of all nodes, in microseconds.
+    /// The CPU time of all nodes, in microseconds.
     pub(crate) fn cpu_us(&self) -> f64 {
         self.servers.values().map(Server::cpu_us).sum()
     }

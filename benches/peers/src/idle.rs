@@ -22,7 +22,7 @@ pub(crate) struct IdleRun {
     pub(crate) system: &'static str,
     pub(crate) round: u64,
     pub(crate) seconds: u64,
-    /// Processor time of all nodes together, in percent of one core.
+    /// The CPU time of all nodes together, in percent of one core.
     pub(crate) cpu_percent: f64,
     /// The highest resident memory of any node at the end.
     pub(crate) memory_kib: u64,

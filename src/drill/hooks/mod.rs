@@ -79,8 +79,7 @@ pub fn print(arguments: &[String]) -> String {
 
 /// Replaces each `{name}` placeholder. Other braces, as in JSON or `${HOME}`, are kept.
 fn fill(argument: &str, value: &dyn Fn(&str) -> Result<String, String>) -> Result<String, String> {
-    let is_name =
-        |name: &str| !name.is_empty() && name.chars().fill_all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c));
     let mut parts = argument.split('{');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -170,7 +170,7 @@ pub async fn run(
     };
     runner.report.notes.extend(notes);
     let result = runner.execute().await;
-    runner.finish(result).await
+    Box::pin(runner.finish(result)).await
 }
 
 impl Runner<'_> {

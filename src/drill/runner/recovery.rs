@@ -53,7 +53,7 @@ pub(super) struct UndoLog {
 impl UndoLog {
     /// Adds a fault to the current step. `view` and `at_us` are from before the step's first fault.
     pub(super) fn begin_fault(&mut self, text: &str, claim: FaultClaim, view: &ClusterView, at_us: u64) {
-        let step = self.undo.open_step.get_or_insert_with(|| OpenStep {
+        let step = self.open_step.get_or_insert_with(|| OpenStep {
             texts: Vec::new(),
             claims: Vec::new(),
             before: take_readings(view),
@@ -65,11 +65,11 @@ impl UndoLog {
     }
 
     pub(super) const fn has_open_step(&self) -> bool {
-        self.undo.open_step.is_some()
+        self.open_step.is_some()
     }
 
     pub(super) fn finish_step(&mut self) {
-        self.undo.open_step = None;
+        self.open_step = None;
     }
 
     pub(super) fn add_fault(&mut self, fault: &Operation) {
@@ -81,11 +81,11 @@ impl UndoLog {
     }
 
     pub(super) fn set_lease(&mut self, lease: HookLease) {
-        self.undo.lease = Some(lease);
+        self.lease = Some(lease);
     }
 
     pub(super) const fn has_lease(&self) -> bool {
-        self.undo.lease.is_some()
+        self.lease.is_some()
     }
 
     /// Takes the error message of a hook whose `undo` command failed.

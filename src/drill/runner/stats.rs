@@ -1,5 +1,7 @@
 //! Accumulates the measurements for the current step of a drill.
 
+use std::collections::BTreeMap;
+
 use crate::drill::report::{Baseline, MetricRange, Outage};
 use crate::drill::spec::condition::{Metric, MetricRef};
 use crate::drill::verify::evaluate::{Sample, Value, highest_term};
@@ -81,7 +83,7 @@ impl StepStats {
             let waits_us = node.own.as_ref().map(|native| native.metrics.unsynced_us.unwrap_or(0));
             self.write_waits_us.entry(node.id).or_default().extend(waits_us);
         }
-        if let Some((queue, is_busy)) = proof::queue(&view) {
+        if let Some((queue, is_busy)) = proof::queue(view) {
             self.queue_lengths.push(queue);
             self.was_busy |= is_busy;
         }

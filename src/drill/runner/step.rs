@@ -243,7 +243,7 @@ impl Runner<'_> {
         }
         let term_before = highest_term(view);
         let at_us = self.now_us();
-        self.context.targets = targets.clone();
+        self.context.targets.clone_from(&targets);
         self.context.term_before = term_before;
         // Include the nodes that were running at the baseline, in case one has failed since then.
         let running =

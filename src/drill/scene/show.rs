@@ -45,7 +45,7 @@ enum Phase {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guess {
     /// The number of the choice that the audience picked.
-    pub chosen: Option<usize>,
+    pub said: Option<usize>,
     /// The number of the correct choice, once the step is complete.
     pub right: Option<usize>,
 }
@@ -383,7 +383,7 @@ impl Show {
             self.begin_step(view);
         } else if let Some(next) = self.scenes.get(self.scene + 1) {
             let continues = next.continues;
-            self.scene = self.scene + 1;
+            self.scene += 1;
             self.step = 0;
             self.phase = Phase::Preparing;
             if continues {

@@ -221,7 +221,7 @@ fn parse_duration(text: Option<&Text>, default_us: u64, min_us: u64, max_us: u64
     )
 }
 
-fn number<T: Copy + PartialOrd + From<u8> + fmt::Display>(
+fn parse_number<T: Copy + PartialOrd + From<u8> + fmt::Display>(
     given: Option<&Spanned<T>>,
     default: T,
     max: T,

@@ -88,11 +88,11 @@ const CASES: &[Case] = &[
     }),
     ("no-alert", |_, report| report.alert.as_mut().expect("the sample report should set this field").after_us = None),
     ("late-alert", |_, report| {
-        report.alert.as_mut().expect("the sample report should set this field").after_us = Some(8_000_000)
+        report.alert.as_mut().expect("the sample report should set this field").after_us = Some(8_000_000);
     }),
     ("unknown-outcomes", |_, report| report.clients.unknown = 3),
     ("little-load", |_, report| {
-        report.baseline.as_mut().expect("the sample report should set this field").writes_per_second = 4
+        report.baseline.as_mut().expect("the sample report should set this field").writes_per_second = 4;
     }),
 ];
 

@@ -73,7 +73,7 @@ fn parse_errors_include_line_and_hint() {
 fn built_in_drills_and_suites_are_valid() {
     for (name, text) in catalog::DRILLS {
         let drill = parse(Path::new(name), text).unwrap_or_else(|error| panic!("{error}"));
-        assert!(drill.reason.is_some() && drill.steps.iter().all(|step| !step.expect.is_empty()), "{name}");
+        assert!(drill.why.is_some() && drill.steps.iter().all(|step| !step.expect.is_empty()), "{name}");
     }
     for suite in catalog::SUITES {
         assert!(suite.drills.iter().all(|name| catalog::text(name).is_some()), "{}", suite.name);

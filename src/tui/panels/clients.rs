@@ -140,13 +140,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let to_us = ends.max().unwrap_or(from_us).max(from_us + 1);
     let available = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
     for call in state.requests.calls().newest() {
-        let (said, slot) = outcome(call);
+        let (label, slot) = outcome(call);
         let drawn =
             if call.from_us >= from_us { bar(call, (from_us, to_us), available, glyphs) } else { String::new() };
         lines.push(vec![
             span(padded(&truncate(&call.line, COMMAND_WIDTH, glyphs), COMMAND_WIDTH + 1), text),
             span(padded(&drawn, available + 1), theme.style(slot)),
-            span(said, theme.style(slot)),
+            span(label, theme.style(slot)),
         ]);
     }
     let scale = format!(

@@ -55,15 +55,16 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         insight::verdict(&view).to_string()
     };
     let mut lines = labeled("writes", &verdict, slot(&writes), theme, columns);
-    let (word, why) = if writes.is_good() { ("but", writes.missing_words()) } else { ("because", writes.to_string()) };
-    if !why.is_empty() {
-        lines.extend(labeled(word, &sanitize(&why), Slot::Text, theme, columns));
+    let (word, cause) =
+        if writes.is_good() { ("but", writes.missing_words()) } else { ("because", writes.to_string()) };
+    if !cause.is_empty() {
+        lines.extend(labeled(word, &sanitize(&cause), Slot::Text, theme, columns));
     }
     if state.view.stopped {
         lines.extend(labeled("paused", "nothing happens until the clock is resumed", Slot::Text, theme, columns));
     }
     let subject_text = node.to_string();
-    if node != writes && !why.contains(&subject_text) {
+    if node != writes && !cause.contains(&subject_text) {
         let about = match topics[1] {
             Topic::Entry(_) => "entry".to_owned(),
             Topic::Node(_) => state.panels.nodes.selected().to_string(),

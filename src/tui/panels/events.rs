@@ -89,7 +89,7 @@ pub(crate) fn move_selection(state: &mut State, by: i64) {
     let shown: Vec<u64> = lines.map(|line| line.serial).collect();
     let Some(last) = shown.len().checked_sub(1) else { return };
     // The list is sorted newest first. A line that is now hidden maps to the next older line.
-    let place = |serial: u64| shown.iter().position(|one| *one <= serial).unwrap_or(last);
+    let place = |serial: u64| shown.iter().position(|other| *other <= serial).unwrap_or(last);
     let (top, now) = state.events.at.map_or((0, 0), |at| (place(at.top), place(at.selected)));
     let moved = if state.events.at.is_none() && by == 1 { 0 } else { by };
     let selected = now.saturating_add_signed(isize::try_from(moved).unwrap_or(isize::MAX)).min(last);

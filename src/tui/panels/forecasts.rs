@@ -47,9 +47,9 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
     let score = state.view.forecast_log.score;
     let mut lines = vec![vec![span(insight::score_words(&score), text)], Vec::new()];
     for past in forecasts.iter().rev() {
-        let mut said =
+        let mut entry =
             labeled(outcome_name(past), &sanitize(&insight::judged(past)), slot(past.judged.as_ref()), theme, columns);
-        lines.append(&mut said);
+        lines.append(&mut entry);
     }
     if forecasts.is_empty() {
         lines.push(vec![span("no forecasts yet: crash a node or cut a link to get one", muted)]);

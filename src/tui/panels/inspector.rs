@@ -85,15 +85,15 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     let (role, style) = context.role(node, false);
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
     let stale = context.state.stale_us(node);
-    let why = match &node.run_state {
+    let cause = match &node.run_state {
         RunState::Halted { why } => Some((sanitize(why), Slot::Bad)),
         RunState::Unreachable { why, .. } => {
             Some((format!("{}. It may or may not be running", sanitize(why)), Slot::Warn))
         }
         RunState::Sealed => Some(("it does not vote or replicate until it is unsealed".to_owned(), Slot::Warn)),
         RunState::Paused => {
-            let why = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
-            Some((String::from(why), Slot::Warn))
+            let cause = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
+            Some((String::from(cause), Slot::Warn))
         }
         RunState::Running if let Some(age_us) = stale => {
             let role = node.role.map_or("running", Role::name);
@@ -101,8 +101,8 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
         }
         RunState::Connecting | RunState::Starting | RunState::Running | RunState::Crashed { .. } => None,
     };
-    if let Some((why, slot)) = why {
-        lines.extend(labeled("because", &why, slot, theme, columns));
+    if let Some((cause, slot)) = cause {
+        lines.extend(labeled("because", &cause, slot, theme, columns));
     }
     if let Some(reach) = &node.reach {
         let unknown = context.glyphs.unknown;

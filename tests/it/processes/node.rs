@@ -357,9 +357,9 @@ fn read_all_files(data_dir: &Path) -> Vec<u8> {
     for entry in fs::read_dir(data_dir).expect("the directory should be readable").flatten() {
         let path = entry.path();
         if path.is_dir() {
-            all.extend(read_all_files(&path))
+            all.extend(read_all_files(&path));
         } else {
-            all.extend(fs::read(&path).expect("the file should be readable"))
+            all.extend(fs::read(&path).expect("the file should be readable"));
         }
     }
     all

@@ -23,7 +23,7 @@ fn wait_for_log_version(console: &mut Program, version: u16, waits_for: &Value) 
 fn older_member_blocks_log_version_until_upgraded() {
     let settings = tempfile::tempdir().expect("the temp dir should be created");
     let set = |id: u64, text: &str| {
-        std::fs::write(settings.path().join(format!("{id}.toml")), text).expect("the file should be writable")
+        std::fs::write(settings.path().join(format!("{id}.toml")), text).expect("the file should be writable");
     };
     let config = settings.path().join("{id}.toml").display().to_string();
     for id in 1..=3 {

@@ -65,7 +65,7 @@ async fn busy_node_limits_applied_events_to_1000_per_second() {
             with_timeout(console.events().recv()).await.expect("the connection should stay open")
             && let ClusterEventKind::Applied { index, .. } = event.what
         {
-            received = received + 1;
+            received += 1;
             last = index.0;
         }
     }

@@ -201,8 +201,8 @@ impl Changed {
         let count = match (words.next(), words.next()) {
             (Some("member"), Some("add")) => &mut self.added,
             (Some("member"), Some("replace")) => {
-                self.added = self.added + 1;
-                self.replaced = self.replaced + 1;
+                self.added += 1;
+                self.replaced += 1;
                 &mut self.removed
             }
             (Some("member"), Some("remove")) => &mut self.removed,

@@ -51,7 +51,7 @@ fn serve(dialer: TcpStream, listen: &str, target: &str, cuts: &Weak<Cuts>) -> Op
     };
     thread::scope(|scope| {
         scope.spawn(|| {
-            pump(reader, writer, |_| dialer_url.get().is_some_and(|dialer_url: &String| is_cut(listen, dialer_url)))
+            pump(reader, writer, |_| dialer_url.get().is_some_and(|dialer_url: &String| is_cut(listen, dialer_url)));
         });
         pump(dialer, member, |bytes| {
             // Health probes do not identify their sender, so keep looking for the header in later
