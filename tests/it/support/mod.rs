@@ -3,6 +3,7 @@
 pub mod allow_list;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod authority;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod board;
 pub mod capture;
 pub mod command;
@@ -10,8 +11,8 @@ pub mod command;
 pub mod consoles;
 #[cfg(target_os = "linux")]
 pub mod etcd;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod golden;
-pub mod headless;
 #[cfg(target_os = "linux")]
 pub mod hooked;
 pub mod http;
@@ -25,13 +26,13 @@ pub mod mutants;
 pub mod node_dirs;
 pub mod nodes;
 pub mod operator;
-pub mod probes;
 pub mod processes;
 pub mod program;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
 pub mod require;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod screen;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod scripted;
@@ -41,6 +42,7 @@ pub mod secured_etcd;
 pub mod served;
 #[cfg(target_os = "linux")]
 pub mod servers;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod session;
 pub mod shell;
 pub use raft_tui::util::sweep;
@@ -50,6 +52,7 @@ pub mod terminal;
 pub mod three_nodes;
 pub mod trace_checker;
 pub mod unplugged;
+#[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod views;
 pub mod wait;
 #[allow(dead_code, reason = "the unit tests use the rest")]
