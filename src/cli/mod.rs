@@ -508,7 +508,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     let mut show = arguments.show.clone();
     if let Some(names) = &arguments.present {
         show.scenes = scene::find(names)?;
-        show.notes = arguments.notes.clone();
+        show.notes.clone_from(&arguments.notes);
     }
     let finish = move || trace.map(TraceFile::finish);
     if !arguments.processes {

@@ -97,7 +97,7 @@ impl EventCollapser {
             && series.term == term
             && at_us.saturating_sub(series.last_us) < SERIES_GAP_US
         {
-            series.count = series.count + 1;
+            series.count += 1;
             series.last_us = at_us;
             series.text = sentence(event).unwrap_or_default();
             let printed =

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::cli::headless::outcome::OperationOutcome;
 use crate::model::Operation;
 use crate::session::handle::SessionHandle;
+use crate::session::outcome::OperationOutcome;
 
 /// The pause after a failed operation, which keeps a client from spinning.
 const FAILURE_BACKOFF: Duration = Duration::from_millis(10);

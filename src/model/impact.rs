@@ -162,7 +162,7 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
             }
         }
         Operation::SlowDisk { node, .. } | Operation::SkewClock { node, .. } => {
-            after.targets = target_nodes(view, *node)
+            after.targets = target_nodes(view, *node);
         }
         Operation::FlipByte { node, .. } => after.targets = vec![*node],
         Operation::Submit { .. }

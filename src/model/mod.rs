@@ -68,6 +68,3 @@ pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 pub use sent::SentMessage;
 pub use simulation::{Breakpoint, Release, SimulationOperation};
 pub use topic::Topic;
-
-// Former module names.
-pub use {cluster_view as observation, journal as milestones, operation as target};

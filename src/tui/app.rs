@@ -45,9 +45,9 @@ const SLOW_FRAME: Duration = Duration::from_millis(50);
 pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let session = Session::ended(replay::CAPABILITIES);
     let mut app = App::open(session, options)?;
-    app.state.connection.close();
+    app.state.session.close();
     app.state.layout.set_automatic(app.options.picture.is_none());
-    let mut replay = Replay::of_file(recording, app.state.connection.grammar());
+    let mut replay = Replay::of_file(recording, app.state.session.grammar());
     replay.skip_startup();
     app.start_replay(replay);
     layout::apply_automatic(app.shown_mut());
@@ -60,7 +60,7 @@ pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<Exi
 pub async fn run(session: Session, options: TuiOptions) -> Result<ExitReason, TuiError> {
     let mut signals = Signals::listen(signals::TUI_TERMINATION_SIGNALS).map_err(TuiError::Signals)?;
     let mut app = App::open(session, options)?;
-    app.state.panels.nodes.set_selects_leader(app.state.connection.capabilities().is_own);
+    app.state.panels.nodes.set_selects_leader(app.state.session.capabilities().is_own);
     app.state.presentation = Presentation::begin(std::mem::take(&mut app.options.scenes));
     if app.state.presentation.is_some() {
         app.state.layout.show_diagram(true);
@@ -116,11 +116,11 @@ impl App {
         let drills = DrillTask::new(shared, options.write_report);
         let first = session.view.borrow_and_update().clone();
         let mut state = State::new(first, session.capabilities);
-        state.connection.set_grammar(Grammar::new(session.commands));
+        state.session.set_grammar(Grammar::new(session.commands));
         let variable = |name: &str| std::env::var(name).ok();
         state.display.set_ascii(options.ascii || theme.active.ascii.unwrap_or_else(|| !glyphs::has_unicode(variable)));
         state.keymap = options.keymap.clone();
-        state.connection.attachment_mut().clone_from(&options.attachment);
+        state.session.attachment_mut().clone_from(&options.attachment);
         state.display.set_animated(options.motion);
         state.layout.show_diagram(options.picture == Some(true));
         state.panels.nodes.set_columns(options.columns.clone());
@@ -163,10 +163,10 @@ impl App {
     /// Displays `replay` instead of the live state.
     fn start_replay(&mut self, replay: Replay) {
         // Keep the simulation capability, because a simulation can branch from a past moment.
-        let simulation = self.state.connection.capabilities().simulation;
+        let simulation = self.state.session.capabilities().simulation;
         let capabilities = crate::model::Capabilities { simulation, ..replay::CAPABILITIES };
         let mut state = State { tour: None, presentation: None, drill: None, toast: None, ..self.state.clone() };
-        state.connection.set_capabilities(capabilities);
+        state.session.set_capabilities(capabilities);
         state.requests.clear_pending();
         replay.show(&mut state);
         self.past = Some(Box::new(ActiveReplay { replay, played_ms: state.clock.now_ms(), state }));
@@ -296,7 +296,7 @@ impl App {
         let mut second = 0;
         loop {
             if let Some(groups) = &mut self.options.groups
-                && (self.state.connection.groups().is_none() || groups.has_changed().unwrap_or(false))
+                && (self.state.session.groups().is_none() || groups.has_changed().unwrap_or(false))
             {
                 groups::replace(&mut self.state, groups.borrow_and_update().clone());
             }
@@ -313,8 +313,8 @@ impl App {
                     Some(event) => vec![event],
                     None => return ExitReason::TerminalClosed,
                 },
-                seen = self.session.observations.recv(), if !self.state.connection.is_closed() => self.drain(seen),
-                changed = self.session.view.changed(), if !self.state.connection.is_closed() => vec![match changed {
+                seen = self.session.observations.recv(), if !self.state.session.is_closed() => self.drain(seen),
+                changed = self.session.view.changed(), if !self.state.session.is_closed() => vec![match changed {
                     Ok(()) => UiEvent::View(self.session.view.borrow_and_update().clone()),
                     Err(_) => UiEvent::ClusterGone,
                 }],

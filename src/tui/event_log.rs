@@ -130,7 +130,7 @@ impl EventLog {
             let max = if routine.is_normal_work() { 2 } else { MERGE_LOOKBACK };
             let recent = self.lines.iter_mut().rev().take_while(passes).take(max);
             if let Some(earlier) = recent.into_iter().find(joins) {
-                earlier.times = earlier.times + 1;
+                earlier.times += 1;
                 earlier.last_us = line.at_us;
                 // Commits and applies show the latest event. Other lines keep their first text and
                 // time, which preserves their order.

@@ -78,7 +78,7 @@ impl Replay {
     #[must_use]
     pub fn of_file(recording: Recording, grammar: Grammar) -> Self {
         let mut state = State::new(Arc::default(), CAPABILITIES);
-        state.connection.set_grammar(grammar);
+        state.session.set_grammar(grammar);
         state.events.keeps_all = true;
         let mut history = History::default();
         let mut layouts = Vec::new();

@@ -65,7 +65,7 @@ pub struct State {
     pub view: Arc<ClusterView>,
     pub events: EventLog,
     pub entry_history: EntryHistory,
-    pub connection: Connection,
+    pub session: SessionInfo,
     pub requests: Requests,
     pub clock: UiClock,
     pub display: DisplayState,
@@ -96,7 +96,7 @@ impl State {
             view,
             events: EventLog::default(),
             entry_history: EntryHistory::default(),
-            connection: Connection::new(capabilities),
+            session: SessionInfo::new(capabilities),
             requests: Requests::default(),
             clock: UiClock::default(),
             display: DisplayState::default(),
@@ -341,6 +341,7 @@ impl Default for DisplayState {
 
 /// Real time in milliseconds since the console started, as delivered by tick events.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub struct UiClock {
     now_ms: u64,
     /// When the latest cluster view arrived.
@@ -377,7 +378,7 @@ impl UiClock {
 
 /// The properties of the session that the cluster view does not include.
 #[derive(Clone, Debug)]
-pub struct Connection {
+pub struct SessionInfo {
     capabilities: Capabilities,
     /// The command syntax, including the commands of the cluster's state machine.
     grammar: Grammar,
@@ -390,7 +391,7 @@ pub struct Connection {
     is_closed: bool,
 }
 
-impl Connection {
+impl SessionInfo {
     fn new(capabilities: Capabilities) -> Self {
         Self {
             capabilities,

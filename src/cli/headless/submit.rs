@@ -172,7 +172,7 @@ fn print_outcome(
         OperationOutcome::Fail { why: message, .. } if is_read => writeln!(err, "read failed: {message}")?,
         OperationOutcome::Fail { why: message, .. } => writeln!(err, "failed without any effect: {message}")?,
         OperationOutcome::Info { why: message, .. } => {
-            writeln!(err, "outcome unknown, it may still be applied: {message}")?
+            writeln!(err, "outcome unknown, it may still be applied: {message}")?;
         }
     }
     let is_done = match outcome {

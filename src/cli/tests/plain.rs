@@ -122,7 +122,7 @@ impl Harness {
         let commands = default_commands();
         let backups = Backups::default();
         let clients = SessionClients::default();
-        let session = Session { operations, observations, view, capabilities, commands, backups, clients };
+        let session = Session { operations, observations, view, capabilities, commands, clients, backups };
         let (input, read) = tokio::io::duplex(1 << 16);
         let (end, ended) = oneshot::channel::<()>();
         let ended = async move {

@@ -12,7 +12,7 @@ use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand,
 use crate::drill::spec::probe::ProbeName;
 use crate::insight::logs::{Cell, cell};
 use crate::insight::{self, Hold, Presence};
-use crate::model::target::Target;
+use crate::model::Target;
 use crate::model::{ClusterView, NodeView, Topic};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};

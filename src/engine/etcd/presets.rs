@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::bolt;
 use crate::engine::Preset;
-use crate::model::observation::MEMBERS_MAX;
+use crate::model::cluster_view::MEMBERS_MAX;
 use crate::transport::address::{self, Purpose};
 
 const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";

@@ -14,7 +14,7 @@ use crate::engine::polled::prometheus;
 use crate::engine::polled::reading::{
     ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
 };
-use crate::model::observation::MEMBERS_MAX;
+use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;

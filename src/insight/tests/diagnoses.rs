@@ -103,7 +103,7 @@ type Case = (&'static str, ClusterView, &'static str);
 fn write_cases() -> Vec<Case> {
     let both_leave = [MemberChange::Remove(NodeId(4)), MemberChange::Remove(NodeId(5))];
     let joint = |view: &mut ClusterView| {
-        view.members = view.members.changed(&both_leave).expect("the membership change should be valid")
+        view.members = view.members.changed(&both_leave).expect("the membership change should be valid");
     };
     let unreachable = |view: &mut ClusterView| {
         for node in &mut view.nodes {
@@ -220,7 +220,7 @@ fn node_cases() -> Vec<Case> {
         (
             "with a slow disk",
             node(follower(|one| one.match_index = Index(120)), 1, |report| {
-                report.metrics.unsynced_us = Some(9_000_000)
+                report.metrics.unsynced_us = Some(9_000_000);
             }),
             "n1",
         ),

@@ -325,7 +325,7 @@ fn attached_with(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let lost = |view: &mut ClusterView| {
         view.nodes.iter_mut().for_each(|node| {
-            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000)
+            node.reach.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
         });
         board::unheard(view, 5, "no reports from any node for 8s");
     };

@@ -118,7 +118,7 @@ impl Hub {
                 self.publisher.history_mut().journal(node, *part, read_unix_us, self.journals.began_unix_us);
             }
             Ok(NodeReply::Refused { code: RefusalCode::Unsupported, .. }) => {
-                self.publisher.history_mut().no_journal(node)
+                self.publisher.history_mut().no_journal(node);
             }
             // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {

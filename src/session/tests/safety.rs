@@ -1,6 +1,7 @@
 //! Tests the live safety checker on real nodes, under faults that expose five deliberate bugs.
 //!
 //! The checker must report a violation when one of the bugs is enabled, and none otherwise.
+#![allow(clippy::print_stdout, reason = "the mutant tests print when each bug was detected")]
 
 use crate::engine::native::Spec;
 use crate::model::{ClusterView, Request, SafetyVerdict, grammar};

@@ -260,7 +260,7 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
 
 /// Quits, or first asks what to do with this console's active faults on an attached cluster.
 pub(crate) fn quit(state: &mut State) -> Vec<Effect> {
-    if state.connection.is_closed()
+    if state.session.is_closed()
         || state.view.session.hosting != Hosting::Attached
         || injected_fault_count(&state.view) == 0
     {
@@ -358,7 +358,7 @@ fn move_choice(pick: &mut ChoiceDialog, action: DialogAction, key: Key) {
     let begins = |choice: &Choice| matches!(key.code, KeyCode::Char(c) if choice.label().starts_with(c));
     match action {
         DialogAction::Less | DialogAction::PreviousField => {
-            pick.chosen = (pick.chosen + choices.len() - 1) % choices.len()
+            pick.chosen = (pick.chosen + choices.len() - 1) % choices.len();
         }
         DialogAction::More | DialogAction::NextField => pick.chosen = (pick.chosen + 1) % choices.len(),
         DialogAction::Pick => pick.chosen = choices.iter().position(begins).unwrap_or(pick.chosen),
@@ -447,7 +447,7 @@ fn run_confirmed(
         return Vec::new();
     }
     let now = impact::of(&state.view, &operation);
-    let names_cluster = drill.is_some() && state.connection.attachment().is_production;
+    let names_cluster = drill.is_some() && state.session.attachment().is_production;
     let same = |now: &Impact| {
         (now.leader, now.quorum) == (confirmed.leader, confirmed.quorum)
             && (names_cluster || now.wants == confirmed.wants)

@@ -218,7 +218,7 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
     let faults: Vec<_> = drill
         .steps
         .iter()
-        .flat_map(|step| preview(&state.view, &state.connection.capabilities(), state.connection.grammar(), step))
+        .flat_map(|step| preview(&state.view, &state.session.capabilities(), state.session.grammar(), step))
         .collect();
     if let Some(reason) = faults.iter().find_map(|fault| fault.unsupported.clone()) {
         return warn(state, &format!("cannot run here: {reason}"));
@@ -228,10 +228,10 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         .filter_map(|fault| fault.operation.zip(fault.impact))
         .min_by_key(|(_, impact)| impact.is_mild());
     match worst {
-        Some((operation, impact)) if state.connection.attachment().is_production => {
+        Some((operation, impact)) if state.session.attachment().is_production => {
             dialog::open_confirm(state, operation, Impact { wants: sanitize(&state.view.name), ..impact });
         }
-        None if state.connection.attachment().is_production => {
+        None if state.session.attachment().is_production => {
             return warn(
                 state,
                 "in production, run this drill with `raft-tui drill run`, which asks for the cluster's name",
@@ -376,7 +376,7 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
             &format!("{}, for {lasts}", step.note),
             text,
         );
-        for fault in preview(&state.view, &state.connection.capabilities(), state.connection.grammar(), step) {
+        for fault in preview(&state.view, &state.session.capabilities(), state.session.grammar(), step) {
             push_fault(&mut lines, theme, columns, &fault);
         }
         for text in &step.meanwhile {

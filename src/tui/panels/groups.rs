@@ -23,7 +23,7 @@ use crate::util::text::{clip, columns};
 
 /// Returns the groups that match the filter of the open list.
 pub fn matching_groups(state: &State) -> Vec<&GroupHealth> {
-    let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, state.connection.groups()) else {
+    let (InputMode::Groups(list), Some(Ok(groups))) = (&state.mode, state.session.groups()) else {
         return Vec::new();
     };
     let wanted = list.filter.value().to_lowercase();
@@ -36,7 +36,7 @@ fn selected(state: &State) -> Option<String> {
 }
 
 pub(crate) fn open(state: &mut State) {
-    if state.connection.groups().is_some() {
+    if state.session.groups().is_some() {
         state.mode = InputMode::Groups(FilteredList::default());
     } else {
         toast(state, Tone::Warn, "there is no list: attach to a cluster that has many Raft groups".to_owned());
@@ -46,7 +46,7 @@ pub(crate) fn open(state: &mut State) {
 /// Replaces the list of groups. The selection follows its group, unless the top row is selected.
 pub fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
-    state.connection.set_groups(groups);
+    state.session.set_groups(groups);
     state.display.invalidate();
     let index = matching_groups(state).iter().position(|group| Some(&group.name) == name.as_ref());
     if let InputMode::Groups(list) = &mut state.mode
@@ -68,7 +68,7 @@ pub(crate) fn handle_action(state: &mut State, action: OverlayAction, page: usiz
 }
 
 pub(crate) fn draw(state: &State, list: &FilteredList, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let Some(groups) = state.connection.groups() else { return };
+    let Some(groups) = state.session.groups() else { return };
     let muted = theme.style(Slot::Muted);
     let glyphs = state.glyphs();
     let title = groups.as_ref().map_or_else(|_| "Groups".to_owned(), |groups| groups.summary());

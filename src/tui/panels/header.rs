@@ -67,7 +67,7 @@ fn identity(state: &State, theme: &Theme) -> Vec<StatusItem> {
             let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
             all.push(StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short });
             let band = |word| vec![span(word, theme.style(Slot::Violation))];
-            all.push(if state.connection.attachment().is_production {
+            all.push(if state.session.attachment().is_production {
                 StatusItem { priority: EXPANDABLE, long: band(" PRODUCTION "), short: band(" PROD ") }
             } else {
                 status_item(7, vec![span("ATTACHED", theme.style(Slot::Attached))])
@@ -191,7 +191,7 @@ fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     let is_attached = view.session.hosting == Hosting::Attached;
     let pace = match &state.replay {
         Some(here) => return vec![span(position(state, here), theme.style(Slot::Stopped))],
-        None if state.connection.is_closed() => {
+        None if state.session.is_closed() => {
             span(if is_attached { " CONNECTION ENDED " } else { " CLUSTER ENDED " }, theme.style(Slot::Violation))
         }
         None if is_attached => return vec![report_age(state, theme)],

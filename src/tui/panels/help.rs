@@ -145,14 +145,14 @@ fn glossary() -> impl Iterator<Item = (&'static str, &'static str)> {
 pub fn find(state: &State, filter: &str) -> Vec<HelpEntry> {
     let concerns = |row: &&Binding| {
         let needs_mode = matches!(row.need, Requirement::Arm | Requirement::Pause | Requirement::Simulation);
-        (!needs_mode || row.need.is_hinted(state.connection.capabilities()))
+        (!needs_mode || row.need.is_hinted(state.session.capabilities()))
             && (row.context != Context::Presentation || state.presentation.is_some())
     };
     let keys = ORDER.into_iter().flat_map(|context| TABLE.iter().filter(move |row| row.context == context));
-    let needs_arming = Requirement::Arm.is_hinted(state.connection.capabilities());
-    let operations = state.connection.grammar().help().filter(|(syntax, what)| {
+    let needs_arming = Requirement::Arm.is_hinted(state.session.capabilities());
+    let operations = state.session.grammar().help().filter(|(syntax, what)| {
         (needs_arming || !syntax.contains("arm"))
-            && (state.connection.capabilities().simulation.is_yes() || !what.starts_with("simulated"))
+            && (state.session.capabilities().simulation.is_yes() || !what.starts_with("simulated"))
     });
     let signs = symbols(state.glyphs());
     let all = keys
@@ -256,7 +256,7 @@ fn entry_lines(state: &State, theme: &Theme, entry: &HelpEntry, is_selected: boo
             } else {
                 state.keymap.shown(row)
             };
-            match row.need.met(state.connection.capabilities(), &state.view.session.mode) {
+            match row.need.met(state.session.capabilities(), &state.view.session.mode) {
                 Can::Yes => (keys, row.help.into(), [Slot::Key, Slot::Text]),
                 Can::No(reason) => (keys, format!("{} ({reason})", row.help).into(), [Slot::Placeholder; 2]),
             }

@@ -48,7 +48,7 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
     let runs = |row: &Binding| row.action == Action::Overlay(OverlayAction::Run);
     let chooses = |row: &Binding| matches!(row.action, Action::Dialog(DialogAction::Less | DialogAction::More));
     let fits = |row: &&Binding| {
-        let is_hinted = row.hint.is_some() && row.need.is_hinted(state.connection.capabilities());
+        let is_hinted = row.hint.is_some() && row.need.is_hinted(state.session.capabilities());
         row.context == context && is_hinted && !(in_detail && runs(row)) && !(in_preview && chooses(row))
     };
     let mut rows: Vec<&Binding> = TABLE.iter().filter(fits).collect();
@@ -56,7 +56,7 @@ pub(crate) fn draw_keys(state: &State, theme: &Theme, area: Rect, buf: &mut Buff
         PRIORITY_ACTIONS.iter().position(|first| row.action == Action::Browse(*first)).unwrap_or(PRIORITY_ACTIONS.len())
     });
     let hint = |row: &Binding| {
-        let met = row.need.met(state.connection.capabilities(), &state.view.session.mode).is_yes();
+        let met = row.need.met(state.session.capabilities(), &state.view.session.mode).is_yes();
         let (key, word) = if met { (Slot::Key, Slot::Hint) } else { (Slot::Placeholder, Slot::Placeholder) };
         let mut text = row.hint.unwrap_or("");
         if matches!(row.action, Action::Browse(BrowseAction::Clock) | Action::Presentation(PresentationAction::Hold))

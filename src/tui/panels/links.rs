@@ -64,7 +64,7 @@ impl<'a> LinkCell<'a> {
             let since_us = context.view.now_us.saturating_sub(u64::from(lost.total) * 1_000_000);
             let was_healed = context.view.past.faults.iter().any(|fault| fault.ended_us > Some(since_us));
             if was_healed
-                && context.state.connection.capabilities().is_own
+                && context.state.session.capabilities().is_own
                 && context.view.rules_on(from, to).next().is_none()
             {
                 *lost = ProbeLoss::default();

@@ -205,7 +205,7 @@ pub(crate) fn handle_action(state: &mut State, action: MembersAction, key: Key) 
 /// Opens the command prompt with the command that is equivalent to the draft.
 fn edit_as_command(state: &mut State, operation: Option<&MemberOperation>) {
     let line = match operation {
-        Some(operation) => command::line(state.connection.grammar(), &Operation::Members(operation.clone())) + " ",
+        Some(operation) => command::line(state.session.grammar(), &Operation::Members(operation.clone())) + " ",
         None => "member ".to_owned(),
     };
     prompt::open_with(state, PromptKind::Command, line);
@@ -325,7 +325,7 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     };
     LineWriter::new(buf, area, 4, state).skip(2).put(&text, style);
     if let Ok(Some(operation)) = operation {
-        let line = command::line(state.connection.grammar(), &Operation::Members(operation));
+        let line = command::line(state.session.grammar(), &Operation::Members(operation));
         LineWriter::new(buf, area, 5, state).skip(2).put(&format!("$ {line}"), theme.style(Slot::Input));
     }
 }

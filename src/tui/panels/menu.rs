@@ -110,7 +110,7 @@ impl Menu {
 
 impl MenuItem {
     fn for_action(state: &State, key: Key, row: &Binding) -> Self {
-        let can = row.need.met(state.connection.capabilities(), &state.view.session.mode);
+        let can = row.need.met(state.session.capabilities(), &state.view.session.mode);
         Self { key, name: row.name, help: row.help, can, choice: MenuChoice::Action(row.action) }
     }
 }
@@ -135,8 +135,8 @@ impl Menu {
             let receiver = if value == ">" { other_node(state)?.to_string() } else { String::new() };
             let line = format!("{name} {node}{value}{receiver}");
             let can = action::check_allowed(
-                &state.connection.grammar().parse(&line).ok()?,
-                state.connection.capabilities(),
+                &state.session.grammar().parse(&line).ok()?,
+                state.session.capabilities(),
                 &state.view.session.mode,
             );
             Some(MenuItem { key: Key::char(key), name, help, can, choice: MenuChoice::Line(line) })

@@ -26,7 +26,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     } else if areas.verdict.is_empty() {
         let view = &*insight::as_running(&state.view);
         let mut all = health::problems(state, view, theme);
-        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.connection.capabilities().is_own {
+        if matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().is_own {
             let is_first =
                 all.is_empty() && !view.is_polled() && view.past.faults.is_empty() && view.clients.applied == 0;
             all.extend(tip(state, view).map(|tip| status_item(7, vec![span(tip, theme.style(Slot::Info))])));
@@ -46,7 +46,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 
 /// Returns the state of the cluster's other groups, and the engine's warnings.
 fn engine_notices(state: &State) -> Vec<(String, Slot)> {
-    let groups = state.connection.groups().map(|groups| {
+    let groups = state.session.groups().map(|groups| {
         let is_healthy =
             groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
         let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());

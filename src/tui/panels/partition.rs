@@ -386,7 +386,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     writer.skip(2);
     if draft.cuts() {
         writer.put(
-            &format!("$ {}", command::line(state.connection.grammar(), &Operation::Partition(draft.groups()))),
+            &format!("$ {}", command::line(state.session.grammar(), &Operation::Partition(draft.groups()))),
             theme.style(Slot::Input),
         );
     }

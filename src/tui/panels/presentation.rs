@@ -110,7 +110,7 @@ pub(crate) fn handle_action(state: &mut State, action: PresentationAction, key: 
 /// Sends the scene's next operation, if any, and updates the speaker's notes.
 pub(crate) fn step(state: &mut State) -> Vec<Effect> {
     let view = state.view.clone();
-    let grammar = state.connection.grammar();
+    let grammar = state.session.grammar();
     let Some(presentation) = state.presentation.as_mut().filter(|presentation| presentation.is_active) else {
         return Vec::new();
     };
@@ -135,7 +135,7 @@ pub(crate) fn on_answer(state: &mut State, id: OperationId, answer: &crate::mode
     state
         .presentation
         .as_mut()
-        .is_some_and(|presentation| presentation.show.answered(id, answer, state.connection.grammar()))
+        .is_some_and(|presentation| presentation.show.answered(id, answer, state.session.grammar()))
 }
 
 pub(crate) fn draw(state: &State, show: &Show, theme: &Theme, area: Rect, buf: &mut Buffer) {

@@ -190,7 +190,7 @@ fn complete(state: &mut State, offered: Option<Completions>, forward: bool) {
     let (typed, rest) = split_at_cursor(&prompt.input);
     let (words, before) = match offered {
         Some(Completions { words, selected }) => (words, Some(selected)),
-        None => (candidates(state.connection.grammar(), &state.view, &command_line(prompt.kind, &typed)), None),
+        None => (candidates(state.session.grammar(), &state.view, &command_line(prompt.kind, &typed)), None),
     };
     let Some(last) = words.len().checked_sub(1) else { return };
     let selected = if forward {
@@ -268,7 +268,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
-        let chosen = state.connection.attachment().context(name, &state.view);
+        let chosen = state.session.attachment().context(name, &state.view);
         prompt.error = chosen.as_ref().err().map(|reason| sanitize(reason));
         return chosen.map(Effect::SwitchContext).into_iter().collect();
     }
@@ -276,11 +276,11 @@ fn accept(state: &mut State) -> Vec<Effect> {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));
         return Vec::new();
     }
-    match state.connection.grammar().parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
+    match state.session.grammar().parse(&state.view.with_node_numbers(&command_line(kind, &line))) {
         Err(error) => {
             let is_read = kind == PromptKind::Submit
                 && line.contains(' ')
-                && state.connection.grammar().parse(&command_line(PromptKind::Read, &line)).is_ok();
+                && state.session.grammar().parse(&command_line(PromptKind::Read, &line)).is_ok();
             prompt.error = Some(if is_read {
                 format!("this is a read: press Esc, then {}", state.keymap.key_of(BrowseAction::Read))
             } else {
@@ -330,7 +330,7 @@ fn apply_filter(state: &mut State) {
 /// Submits the last command again.
 pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
     let last = state.panels.prompt.lines[PromptKind::Submit.slot()].last();
-    match last.map(|line| state.connection.grammar().parse(&command_line(PromptKind::Submit, line))) {
+    match last.map(|line| state.session.grammar().parse(&command_line(PromptKind::Submit, line))) {
         Some(Ok(operation)) => request_typed(state, operation),
         Some(Err(error)) => {
             toast(state, Tone::Warn, sanitize(&error.sentence));
@@ -502,14 +502,9 @@ pub(crate) fn draw(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, bu
     let message = prompt.error.as_deref().map(|error| (error, theme.style(Slot::Error)));
     let toast = state.toast.as_ref().map(|toast| (toast.text.as_str(), tone_style(theme, toast.tone)));
     let typed = Some(prompt).filter(|prompt| prompt.kind == PromptKind::Command);
-    let usage = typed.and_then(|prompt| command::usage(state.connection.grammar(), prompt.input.value()));
+    let usage = typed.and_then(|prompt| command::usage(state.session.grammar(), prompt.input.value()));
     let forecast = typed.and_then(|prompt| {
-        command::forecast(
-            state.connection.grammar(),
-            state.connection.capabilities(),
-            &state.view,
-            prompt.input.value(),
-        )
+        command::forecast(state.session.grammar(), state.session.capabilities(), &state.view, prompt.input.value())
     });
     if let Some((text, style)) = message.or(toast) {
         clear(theme, above, buf);
@@ -548,7 +543,7 @@ fn draw_prompt_line(state: &State, prompt: &Prompt, theme: &Theme, area: Rect, b
     writer.skip(1).put(&label, theme.style(Slot::Key));
     draw_input(&mut writer, &prompt.input, theme);
     if prompt.input.value().is_empty() {
-        writer.skip(1).put(&prompt.kind.placeholder(state.connection.grammar()), theme.style(Slot::Placeholder));
+        writer.skip(1).put(&prompt.kind.placeholder(state.session.grammar()), theme.style(Slot::Placeholder));
     }
     let hint =
         if prompt.kind == PromptKind::Command { "Tab complete  Enter go  Esc cancel" } else { "Enter go  Esc cancel" };

@@ -26,7 +26,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    if !state.connection.capabilities().clients.is_yes() && state.view.is_polled() {
+    if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
         return draw_lines(state, theme, &title(state, "Cluster"), &fault_lines(state, theme, area.height), area, buf);
     }
     // In a short area, show the load and the faults instead of the client statistics.
@@ -120,7 +120,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
             line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
         }
         lines.push(line);
-        if let Some((_, what)) = command::usage(state.connection.grammar(), &fault.text).filter(|_| with_description) {
+        if let Some((_, what)) = command::usage(state.session.grammar(), &fault.text).filter(|_| with_description) {
             // Drop the example that follows the description.
             let what = what.split([':', ';']).next().unwrap_or_default().to_owned();
             lines.push(vec![span(format!("   {what}"), muted)]);
@@ -148,10 +148,10 @@ pub(crate) fn fault_lines(state: &State, theme: &Theme, rows: u16) -> Vec<Vec<Sp
         lines = problem_lines(state, theme, false);
     }
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
-    if !state.connection.capabilities().clients.is_yes() && state.view.is_polled() {
+    if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
         let engine = sanitize(&state.view.engine.name);
         lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
-    } else if lines.is_empty() && (state.connection.capabilities().is_own || !state.view.is_polled()) {
+    } else if lines.is_empty() && (state.session.capabilities().is_own || !state.view.is_polled()) {
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
             .map(|action| state.keymap.key_of(action));

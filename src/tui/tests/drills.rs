@@ -183,7 +183,7 @@ fn emergency_stop_works_on_every_screen() {
 #[test]
 fn production_drill_always_requires_cluster_name() {
     let mut screen = Screen::new(120, 40, views::drill());
-    screen.state.connection.attachment_mut().is_production = true;
+    screen.state.session.attachment_mut().is_production = true;
     screen.keys("Djjjj<enter><enter>");
     assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.picture());
     screen.at(2_000);

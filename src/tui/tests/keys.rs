@@ -250,7 +250,7 @@ fn isolate_key_reconnects_isolated_node() {
     for other in [2, 3] {
         let links = crate::model::Links::Between(NodeId(1), NodeId(other));
         let rule = crate::model::LinkRule::Cut { kind: None };
-        view.links.push(crate::model::observation::LinkState { links, rule });
+        view.links.push(crate::model::cluster_view::LinkState { links, rule });
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys("1i2i");

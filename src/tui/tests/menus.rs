@@ -110,7 +110,7 @@ fn a_copied_command_is_quoted_for_the_shell() {
 fn copied_fault_includes_endpoints_and_duration() {
     let copied = |view| {
         let mut screen = Screen::new(80, 24, view);
-        screen.state.connection.attachment_mut().arguments = vec!["--endpoints".into(), "a:1,b:2".into()];
+        screen.state.session.attachment_mut().arguments = vec!["--endpoints".into(), "a:1,b:2".into()];
         screen.state.requests.set_last_line(Some(String::from("cut n3>n2")));
         let [Effect::Copy(ClipboardContent::Line(line))] = &screen.keys("Y").effects[..] else {
             panic!("nothing was copied")
@@ -134,7 +134,7 @@ fn copied_restart_crashes_node_first() {
 fn header_marks_production_and_faults_page_lists_all() {
     let mut screen = Screen::new(80, 24, views::drill());
     assert!(!screen.shows(&["PROD"]));
-    screen.state.connection.attachment_mut().is_production = true;
+    screen.state.session.attachment_mut().is_production = true;
     assert!(screen.shows(&["PROD"]), "{}", screen.picture());
     screen.keys("gF");
     assert!(views::drill().faults.iter().all(|fault| screen.shows(&[&format!("#{} {}", fault.number, fault.text)])));

@@ -2,7 +2,7 @@
 
 use super::snapshot;
 use crate::insight::logs::{Cell, cell};
-use crate::model::observation::LinkState;
+use crate::model::cluster_view::LinkState;
 use crate::model::{Answer, ClusterView, LinkRule, Links, Observation, RunState};
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId, Term};

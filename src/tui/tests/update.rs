@@ -145,7 +145,7 @@ fn pace_steps_range_from_hundredth_to_real_time() {
 #[test]
 fn submit_prompt_uses_state_machines_syntax() {
     let mut screen = Screen::new(80, 24, views::healthy(3));
-    screen.state.connection.set_grammar(Grammar::new(Ledger::default().commands()));
+    screen.state.session.set_grammar(Grammar::new(Ledger::default().commands()));
     screen.keys("s");
     assert!(screen.shows(&["-30"]), "{}", screen.picture());
     screen.keys("12<enter>");

@@ -38,7 +38,7 @@ pub fn lint(theme: &Theme) -> Vec<String> {
             Some(bg) => check_contrast(slot.name(), fg, MIN_CONTRAST.0, &[("its own background", bg)]),
             // Lines and symbols never appear on the header bar, so skip that background.
             None if GRAPHIC_SLOTS.contains(&slot) => {
-                check_contrast(slot.name(), fg, MIN_CONTRAST.1, &backgrounds[..backgrounds.len().min(3)])
+                check_contrast(slot.name(), fg, MIN_CONTRAST.1, &backgrounds[..backgrounds.len().min(3)]);
             }
             None => check_contrast(slot.name(), fg, MIN_CONTRAST.0, &backgrounds),
         }

@@ -129,11 +129,8 @@ fn copy_command(state: &mut State) -> Vec<Effect> {
     let Some(line) = state.requests.last_line() else {
         return warn(state, "nothing to copy: you have not changed anything yet");
     };
-    let line = state.connection.attachment().shell_command(
-        &state.view,
-        line,
-        state.connection.grammar().parse(line).ok().as_ref(),
-    );
+    let line =
+        state.session.attachment().shell_command(&state.view, line, state.session.grammar().parse(line).ok().as_ref());
     vec![Effect::Copy(ClipboardContent::Line(line))]
 }
 

@@ -94,7 +94,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     if state.requests.quits_after(id) && answer.is_good() {
         return vec![Effect::Quit];
     }
-    let (mut message, tone) = command::answer(state.connection.grammar(), answer);
+    let (mut message, tone) = command::answer(state.session.grammar(), answer);
     if matches!(pending.operation, Operation::Heal) && answer.is_good() {
         message += &command::stopped_nodes_suffix(&state.view);
     }
@@ -123,7 +123,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
 fn masked(state: &State, pending: &PendingOperation, text: &str) -> String {
     let has_values = matches!(pending.operation, Operation::Submit { .. } | Operation::Read { .. });
     if has_values && state.view.session.values_masked {
-        return format!("$ {}", state.connection.grammar().commands().mask_values(&pending.line));
+        return format!("$ {}", state.session.grammar().commands().mask_values(&pending.line));
     }
     text.to_owned()
 }
@@ -152,7 +152,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
     }
     let returned = match &cluster_event.what {
         ClusterEventKind::RunState { node, run_state } => {
-            let before = state.connection.replace_run_state(*node, run_state.clone());
+            let before = state.session.replace_run_state(*node, run_state.clone());
             before.and_then(|before| narrate::returned(*node, &before, run_state))
         }
         ClusterEventKind::Node { .. }

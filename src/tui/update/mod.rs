@@ -82,7 +82,7 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
         // The event loop handles terminal replies, because they only affect how frames are drawn.
         UiEvent::Terminal(_) => Vec::new(),
         UiEvent::ClusterGone => {
-            state.connection.close();
+            state.session.close();
             state.display.invalidate();
             Vec::new()
         }
@@ -176,7 +176,7 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
     if is_live && state.replay.is_some() {
         return replay::refuse(state);
     }
-    if let Can::No(reason) = need.met(state.connection.capabilities(), &state.view.session.mode) {
+    if let Can::No(reason) = need.met(state.session.capabilities(), &state.view.session.mode) {
         toast(state, Tone::Warn, format!("{key}: {reason}"));
         return Vec::new();
     }
@@ -265,7 +265,7 @@ pub fn toast(state: &mut State, tone: Tone, text: String) {
 
 /// Resumes a simulated cluster from an earlier time.
 pub fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
-    match state.connection.capabilities().simulation {
+    match state.session.capabilities().simulation {
         Can::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
         Can::No(reason) => warn(state, reason),
     }
@@ -297,7 +297,7 @@ pub(crate) fn send(state: &mut State, operation: Operation) -> Vec<Effect> {
     if state.replay.is_some() {
         return replay::refuse(state);
     }
-    let line = command::line(state.connection.grammar(), &operation);
+    let line = command::line(state.session.grammar(), &operation);
     state.display.invalidate();
     vec![Effect::Ask(state.requests.begin(operation, line, &state.view))]
 }

@@ -1,4 +1,5 @@
 //! Tests deterministic replay, branches, breakpoints and held messages in simulated clusters.
+#![allow(clippy::print_stdout, reason = "the mutant tests print when each bug was detected")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;
