@@ -48,7 +48,7 @@ fn events(view: &ClusterView) -> u64 {
 }
 
 async fn ask(session: &mut Session, line: &str) -> Answer {
-    session.ask(grammar::parse(line).expect("the operation should parse")).await.expect("the cluster runs")
+    session.request(grammar::parse(line).expect("the operation should parse"), None).await.expect("the cluster runs")
 }
 
 fn rewinds(_: &mut Criterion) {

@@ -33,8 +33,7 @@ use raft_tui::raft::{Configuration, NodeId, Options};
 use raft_tui::server::control::client::{Connection, ConnectionSpec};
 use raft_tui::server::control::protocol::FollowDetail;
 use raft_tui::server::control::tokens::Tokens;
-use raft_tui::session::handle::{AskResult, SessionHandle};
-use raft_tui::session::{Guard, Session};
+use raft_tui::session::{Guard, NoReply, Session};
 use raft_tui::transport::net::Tcp;
 use serde_json::Value;
 use tokio::runtime::Runtime;
@@ -187,10 +186,10 @@ fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) 
     let parsed = Parsed::parse_from(std::iter::once("load".to_owned()).chain(arguments(clients, size.in_process)));
     runtime.block_on(async {
         let spec = Spec { disks: disks.clone(), ..Spec::new(NODES).real_time() };
-        let (mut session, guard) = native::start(spec).expect("a cluster starts");
-        session.ask(wait(Condition::Leader)).await.expect("the system under test should be running");
+        let (session, guard) = native::start(spec).expect("a cluster starts");
+        session.request(wait(Condition::Leader), None).await.expect("the system under test should be running");
         let warm = Operation::Load { per_second: 1_000, duration_us: Some(size.warm_up.as_micros() as u64) };
-        session.ask(warm).await.expect("the system under test should be running");
+        session.request(warm, None).await.expect("the system under test should be running");
         let mut json = Vec::new();
         let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &End::never()).await;
         loaded.expect("the load runs");
@@ -268,26 +267,26 @@ fn endpoints(nodes: &Nodes) -> Endpoints {
 }
 
 /// Writes sequentially, and reports the start and end time of each acknowledged write.
-async fn write_forever(handle: SessionHandle, acks: mpsc::UnboundedSender<(Instant, Instant)>) {
+async fn write_forever(session: Session, acks: mpsc::UnboundedSender<(Instant, Instant)>) {
     for number in 0_u64.. {
         let command = KvCommand::Set { key: "failover".into(), value: number.to_string().into() }.encode();
         let started = Instant::now();
-        let response = handle.ask(Operation::Submit { command, via: None }, Some(TIMEOUT)).await;
+        let response = session.request(Operation::Submit { command, via: None }, Some(TIMEOUT)).await;
         match response {
-            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { .. }, .. }) => {
+            Ok(Answer::Client { outcome: ClientOutcome::Applied { .. }, .. }) => {
                 if acks.send((started, Instant::now())).is_err() {
                     return;
                 }
             }
-            AskResult::NotTaken => return,
-            AskResult::Answered(_) | AskResult::NoAnswer => {}
+            Err(NoReply::NotSent) => return,
+            Ok(_) | Err(NoReply::OutcomeUnknown) => {}
         }
     }
 }
 
 /// Waits until `node` has restarted since epoch `before` and has nearly caught up with the leader.
-async fn wait_for_catch_up(handle: &SessionHandle, node: NodeId, before: raft_tui::raft::Epoch) {
-    let mut view = handle.view.clone();
+async fn wait_for_catch_up(session: &Session, node: NodeId, before: raft_tui::raft::Epoch) {
+    let mut view = session.view.clone();
     let waited = timeout(
         TIMEOUT,
         view.wait_for(|view| {
@@ -305,18 +304,17 @@ async fn wait_for_catch_up(handle: &SessionHandle, node: NodeId, before: raft_tu
 async fn fail_over(count: u64, kills: u64) -> Spread {
     let mut nodes = Nodes::start(count, &[]);
     let (session, guard) = connect_when_up(&endpoints(&nodes)).await;
-    let handle = SessionHandle::take(session);
-    handle.settled(TIMEOUT).await;
-    handle.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
-    handle.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
+    session.settled(TIMEOUT).await;
+    session.arm(Access::Operator, "bench", TIMEOUT).await.expect("armed");
+    session.request(wait(Condition::Leader), Some(TIMEOUT)).await.expect("the session should reply");
     let (sender, mut acks) = mpsc::unbounded_channel();
-    let client = tokio::spawn(write_forever(handle.clone(), sender));
+    let client = tokio::spawn(write_forever(session.clone(), sender));
     let mut took = Spread::default();
     for number in 0..kills {
         // Vary the time of the kill relative to the heartbeats.
         tokio::time::sleep(Duration::from_millis(50 + number * 37 % 200)).await;
-        handle.ask(wait(Condition::Leader), Some(TIMEOUT)).await;
-        let view = handle.now();
+        session.request(wait(Condition::Leader), Some(TIMEOUT)).await.expect("the session should reply");
+        let view = session.latest();
         let leader = view.leader().expect("the awaited state should be present");
         let id = leader.id;
         let epoch = leader.status().expect("the leader should have a status").epoch;
@@ -332,10 +330,10 @@ async fn fail_over(count: u64, kills: u64) -> Spread {
             }
         }
         nodes.restart(id.0);
-        wait_for_catch_up(&handle, id, epoch).await;
+        wait_for_catch_up(&session, id, epoch).await;
     }
     client.abort();
-    drop((handle, acks));
+    drop((session, acks));
     let _ = timeout(TIMEOUT, guard.ended()).await;
     took
 }

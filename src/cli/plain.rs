@@ -9,21 +9,24 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::Exit;
 use super::lines::{Form, InputLine};
 use super::repeats::EventCollapser;
+use crate::machine::CommandSet;
 use crate::model::grammar::Grammar;
 use crate::model::impact::{self, Impact};
-use crate::model::{ClusterEventKind, Hosting, Observation, Operation, OperationId, Request};
+use crate::model::{ClusterEventKind, ClusterView, Hosting, Observation, Operation, OperationId, Request};
 use crate::raft::EventKind;
-use crate::session::Session;
+use crate::session::{Channels, Session};
 use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
 
@@ -65,7 +68,9 @@ where
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as \\xNN between quotes"));
     let first = form.start(&session.view.borrow());
     let mut plain = Plain {
-        session,
+        view: session.view.clone(),
+        commands: session.commands,
+        channels: session.into_channels(),
         form,
         lines,
         waiting: None,
@@ -90,7 +95,9 @@ struct PendingCommand {
 }
 
 struct Plain {
-    session: Session,
+    channels: Channels,
+    view: watch::Receiver<Arc<ClusterView>>,
+    commands: &'static dyn CommandSet,
     form: Form,
     lines: mpsc::Sender<String>,
     waiting: Option<PendingCommand>,
@@ -110,7 +117,7 @@ impl Plain {
             tokio::select! {
                 () = &mut end => return EndReason::Interrupted,
                 () = output.closed() => return EndReason::OutputClosed,
-                observation = self.session.observations.recv() => match observation {
+                observation = self.channels.observations.recv() => match observation {
                     Some(observation) => {
                         if self.observe(observation) {
                             return EndReason::Quit;
@@ -133,7 +140,7 @@ impl Plain {
             Read::Line(input_line) => input_line,
             Read::Wrong(input_line, message) => return self.refuse(&input_line, &message),
         };
-        let grammar = Grammar::new(self.session.commands);
+        let grammar = Grammar::new(self.commands);
         let mut words = input_line.text.split_whitespace();
         if words.next().is_some_and(|word| word.eq_ignore_ascii_case("help") || word == "?") {
             let about = words.next().unwrap_or_default().to_ascii_lowercase();
@@ -156,12 +163,12 @@ impl Plain {
             operation,
             Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }
         );
-        if takes_time && self.session.view.borrow().stopped {
+        if takes_time && self.view.borrow().stopped {
             return self.refuse(&input_line, "the cluster's clock is stopped: `resume` first");
         }
         let is_quit = operation == Operation::Quit;
         self.last_id += 1;
-        match self.session.operations.try_send(Request::new(self.last_id, operation)) {
+        match self.channels.requests.try_send(Request::new(self.last_id, operation)) {
             Ok(()) => self.waiting = Some(PendingCommand { id: self.last_id, input_line, is_quit }),
             Err(_) => self.refuse(&input_line, "the cluster is not accepting commands right now"),
         }
@@ -170,7 +177,7 @@ impl Plain {
     /// Returns an error message for a risky membership change on an existing cluster, because plain
     /// mode cannot ask for confirmation.
     fn unconfirmed(&self, operation: &Operation) -> Option<String> {
-        let view = self.session.view.borrow();
+        let view = self.view.borrow();
         if !matches!(operation, Operation::Members(_)) || view.session.hosting != Hosting::Attached {
             return None;
         }
@@ -195,7 +202,7 @@ impl Plain {
                 if let ClusterEventKind::Node { event, .. } = &cluster_event.what {
                     self.has_violation |= matches!(event.kind, EventKind::Violated { .. });
                 }
-                let unix_us = self.session.view.borrow().unix_us_at(cluster_event.at_us);
+                let unix_us = self.view.borrow().unix_us_at(cluster_event.at_us);
                 for line in self.repeats.lines(&cluster_event, unix_us) {
                     self.print_event(line);
                 }
@@ -207,8 +214,8 @@ impl Plain {
                 else {
                     return false;
                 };
-                self.failed |= !answer.is_success(self.session.commands);
-                self.print(self.form.answered(&input_line, &answer, self.session.commands));
+                self.failed |= !answer.is_success(self.commands);
+                self.print(self.form.answered(&input_line, &answer, self.commands));
                 is_quit && answer.is_good()
             }
         }
@@ -274,10 +281,10 @@ impl Plain {
     async fn stop(&mut self) {
         self.last_id += 1;
         let id = self.last_id;
-        if self.session.operations.send(Request::new(id, Operation::Quit)).await.is_err() {
+        if self.channels.requests.send(Request::new(id, Operation::Quit)).await.is_err() {
             return;
         }
-        while let Some(observation) = self.session.observations.recv().await {
+        while let Some(observation) = self.channels.observations.recv().await {
             if matches!(&observation, Observation::Answered { id: answered, .. } if *answered == id) {
                 return;
             }

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::model::Operation;
-use crate::session::handle::SessionHandle;
+use crate::session::Session;
 use crate::session::outcome::OperationOutcome;
 
 /// The pause after a failed operation, which keeps a client from spinning.
@@ -53,14 +53,14 @@ pub(crate) enum Pacing {
 
 /// A pool of client tasks, which are aborted when the generator is dropped.
 pub(crate) struct Generator {
-    handle: SessionHandle,
+    session: Session,
     request_timeout: Duration,
     clients: JoinSet<()>,
 }
 
 impl Generator {
-    pub(crate) fn new(handle: SessionHandle, request_timeout: Duration) -> Self {
-        Self { handle, request_timeout, clients: JoinSet::new() }
+    pub(crate) fn new(session: Session, request_timeout: Duration) -> Self {
+        Self { session, request_timeout, clients: JoinSet::new() }
     }
 
     /// Replaces any running clients with `clients` new ones, which stop after `duration` if given.
@@ -73,7 +73,7 @@ impl Generator {
     ) {
         self.clients.abort_all();
         let run = Arc::new(Run {
-            handle: self.handle.clone(),
+            session: self.session.clone(),
             request_timeout: self.request_timeout,
             workload: Arc::clone(workload),
             pacing,
@@ -101,7 +101,7 @@ impl Generator {
 
 /// The state shared by the clients that were started together.
 struct Run<W> {
-    handle: SessionHandle,
+    session: Session,
     request_timeout: Duration,
     workload: Arc<W>,
     pacing: Pacing,
@@ -137,8 +137,8 @@ impl<W: Workload> Run<W> {
                 return;
             }
             let Some((operation, pending)) = self.workload.begin(client, due) else { return };
-            let response = self.handle.ask(operation, Some(self.request_timeout)).await;
-            let outcome = OperationOutcome::of(response, self.handle.commands);
+            let response = self.session.request(operation, Some(self.request_timeout)).await;
+            let outcome = OperationOutcome::of(response, self.session.commands);
             self.workload.end(pending, &outcome);
             if let Pacing::Pause(pause) = self.pacing {
                 sleep(pause).await;

@@ -7,8 +7,7 @@ use super::client::failure_reason;
 use super::{Client, OperationError};
 use crate::model::{Answer, MemberOperation, Operation};
 use crate::raft::NodeId;
-use crate::session::handle::AskResult;
-use crate::session::{BackupError, BackupSpec};
+use crate::session::{BackupError, BackupSpec, Reply};
 use crate::transport::address::{self, Purpose};
 
 /// How long an operation waits for a leader, and how long a backup waits for each response.
@@ -31,12 +30,12 @@ fn validate_address(peer_address: impl Into<String>) -> Result<String, Operation
     Ok(address)
 }
 
-pub(super) fn into_result(result: AskResult) -> Result<(), OperationError> {
+pub(super) fn into_result(result: Reply) -> Result<(), OperationError> {
     match result {
-        AskResult::Answered(Answer::Done(_)) => Ok(()),
-        AskResult::Answered(Answer::TimedOut { why }) => Err(OperationError::TimedOut(why)),
-        AskResult::Answered(answer) => Err(OperationError::Refused(failure_reason(&answer))),
-        AskResult::NoAnswer | AskResult::NotTaken => Err(OperationError::Ended),
+        Ok(Answer::Done(_)) => Ok(()),
+        Ok(Answer::TimedOut { why }) => Err(OperationError::TimedOut(why)),
+        Ok(answer) => Err(OperationError::Refused(failure_reason(&answer))),
+        Err(_) => Err(OperationError::Ended),
     }
 }
 
@@ -44,7 +43,7 @@ impl ClusterAdmin {
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
         self.client.session.settled_with_leader(TIMEOUT).await;
         self.client.arm().await.map_err(OperationError::Refused)?;
-        into_result(self.client.session.ask(operation, None).await)
+        into_result(self.client.session.request(operation, None).await)
     }
 
     pub(super) async fn change(&self, change: MemberOperation) -> Result<(), OperationError> {

@@ -16,8 +16,7 @@ use crate::model::{Access, Answer, Level, Operation, RefusalCode, narrate};
 use crate::node::ClientOutcome;
 use crate::raft::{TICK_US, Ticks};
 use crate::server::control::tokens::Tokens;
-use crate::session::SessionHandle;
-use crate::session::handle::AskResult;
+use crate::session::{NoReply, Session};
 use crate::transport::net::{Net, Tcp};
 use crate::transport::tls::Tls;
 
@@ -50,7 +49,7 @@ const ARM_TIMEOUT: Duration = Duration::from_secs(5);
 /// ```
 #[derive(Clone, Debug)]
 pub struct Client {
-    pub(super) session: SessionHandle,
+    pub(super) session: Session,
 }
 
 /// The result of a command that was committed and applied.
@@ -107,21 +106,23 @@ impl Client {
     /// at most once.
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Applied, SubmitError> {
         let operation = Operation::Submit { command: command.into(), via: None };
-        let mut result = self.session.ask(operation.clone(), None).await;
-        if matches!(result, AskResult::Answered(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
+        let mut result = self.session.request(operation.clone(), None).await;
+        if matches!(result, Ok(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
             Box::pin(self.arm()).await.map_err(SubmitError::NotApplied)?;
-            result = self.session.ask(operation, None).await;
+            result = self.session.request(operation, None).await;
         }
         match result {
-            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
+            Ok(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
-            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. }) => {
+            Ok(Answer::Client { outcome: ClientOutcome::Unknown { reason: why }, .. }) => {
                 Err(SubmitError::Unknown(why.to_string()))
             }
-            AskResult::NoAnswer => Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned())),
-            AskResult::NotTaken => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
-            AskResult::Answered(answer) => Err(SubmitError::NotApplied(failure_reason(&answer))),
+            Err(NoReply::OutcomeUnknown) => {
+                Err(SubmitError::Unknown("the cluster stopped before it responded".to_owned()))
+            }
+            Err(NoReply::NotSent) => Err(SubmitError::NotApplied("the cluster has stopped".to_owned())),
+            Ok(answer) => Err(SubmitError::NotApplied(failure_reason(&answer))),
         }
     }
 
@@ -154,10 +155,10 @@ impl Client {
     }
 
     async fn read_at(&self, query: Bytes, level: Level) -> Result<Bytes, ReadError> {
-        match self.session.ask(Operation::Read { query, via: None, level }, None).await {
-            AskResult::Answered(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
-            AskResult::Answered(answer) => Err(ReadError(failure_reason(&answer))),
-            AskResult::NoAnswer | AskResult::NotTaken => Err(ReadError("the cluster has stopped".to_owned())),
+        match self.session.request(Operation::Read { query, via: None, level }, None).await {
+            Ok(Answer::Client { outcome: ClientOutcome::Value { reply, .. }, .. }) => Ok(reply),
+            Ok(answer) => Err(ReadError(failure_reason(&answer))),
+            Err(_) => Err(ReadError("the cluster has stopped".to_owned())),
         }
     }
 
@@ -165,10 +166,10 @@ impl Client {
     pub(super) async fn arm(&self) -> Result<(), String> {
         let duration_us = ARM_DURATION.as_micros() as u64;
         let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
-        match self.session.ask(operation, Some(ARM_TIMEOUT)).await {
-            AskResult::Answered(Answer::Done(_)) => Ok(()),
-            AskResult::Answered(answer) => Err(failure_reason(&answer)),
-            AskResult::NoAnswer | AskResult::NotTaken => Err("the cluster did not respond in time".to_owned()),
+        match self.session.request(operation, Some(ARM_TIMEOUT)).await {
+            Ok(Answer::Done(_)) => Ok(()),
+            Ok(answer) => Err(failure_reason(&answer)),
+            Err(_) => Err("the cluster did not respond in time".to_owned()),
         }
     }
 }
@@ -252,6 +253,6 @@ impl ClientBuilder {
             spec.tls = Some(Arc::new(Tls::load_ca_only(ca).map_err(|error| connect_error(&error))?));
         }
         let (session, _) = attach(spec).await.map_err(|error| connect_error(&error))?;
-        Ok(Client { session: SessionHandle::take(session) })
+        Ok(Client { session })
     }
 }

@@ -15,7 +15,7 @@ use crate::engine::native::{Disks, Spec};
 use crate::machine::StateMachine;
 use crate::model::{Condition, MemberOperation, Operation, Target};
 use crate::raft::NodeId;
-use crate::session::{Guard, SessionHandle};
+use crate::session::Guard;
 
 /// The timeout for the cluster's first election.
 const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -99,7 +99,7 @@ impl Cluster {
     /// Returns the ID of the leader, if one is known. The result may be stale during an election.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        self.client.session.now().leader().map(|node| node.id.0)
+        self.client.session.latest().leader().map(|node| node.id.0)
     }
 
     /// Waits up to `timeout` for a leader that can reach a majority, and returns its ID.
@@ -155,7 +155,7 @@ impl Cluster {
     }
 
     async fn operate(&self, operation: Operation) -> Result<(), OperationError> {
-        super::admin::into_result(self.client.session.ask(operation, None).await)
+        super::admin::into_result(self.client.session.request(operation, None).await)
     }
 
     /// Stops all nodes and closes their logs. Later requests from remaining clients fail.
@@ -234,7 +234,7 @@ impl ClusterBuilder {
         let weak_listeners = Arc::downgrade(&listeners);
         let wants_commands = Arc::new(move || weak_listeners.strong_count() > 1);
         let (session, guard) = native::start(Spec { wants_commands: Some(wants_commands), ..self.spec })?;
-        let (session, mut cluster_events) = SessionHandle::listening(session);
+        let mut cluster_events = session.subscribe();
         tokio::spawn(async move {
             while let Some(event) = cluster_events.recv().await {
                 // Sending fails if there are no subscribers, which is fine.

@@ -1,244 +1,246 @@
-//! One session that many tasks use at once.
+//! The handle through which consoles, drills and library clients use a cluster.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::{self, Instant};
 
-use super::Session;
 use super::hub::backups::Backups;
-use super::hub::clients::SessionClients;
-use super::multiplexer::{Multiplexer, Stream};
-use crate::machine::CommandSet;
+use super::hub::clients::Clients;
+use super::router::{Channels, Router};
+use crate::machine::{CommandSet, default_commands};
 use crate::model::{
     Access, Answer, Capabilities, ClusterEvent, ClusterView, Operation, RefusalCode, Refused, RunState, SessionMode,
 };
 
-/// How long an attached cluster stays armed for one command, in microseconds of real time.
-const ARMED_US: u64 = 15 * 60 * 1_000_000;
+/// How long [`Session::arm`] unlocks changes to a cluster, in microseconds of real time.
+const ARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
 
-/// Age of a session from which on a node that is not heard is believed to be unreachable, in microseconds.
-const BELIEVED_AFTER_US: u64 = 1_000_000;
+/// How long a new session waits for a node before treating it as unreachable, in microseconds.
+const CONNECT_GRACE_US: u64 = 1_000_000;
 
-/// How much longer than its time-out the answer to a command or a read may take: it says what is known by then.
-const LAST_WORDS: Duration = Duration::from_millis(500);
+/// The extra time that the hub gets to report whether a timed-out write or read was ever sent.
+const REPLY_GRACE: Duration = Duration::from_millis(500);
 
-/// How often arming is tried again while no node is heard.
-const ARM_AGAIN: Duration = Duration::from_millis(100);
+/// The delay before another attempt to unlock changes, when no node could be reached.
+const ARM_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What came of an operation.
-#[derive(Clone, Debug)]
-pub enum AskResult {
-    Answered(Answer),
-    /// It was sent and not answered in time: it may still take effect.
-    NoAnswer,
-    /// The session has ended: it was not sent.
-    NotTaken,
+/// The result of [`Session::request`].
+pub type Reply = Result<Answer, NoReply>;
+
+/// Why a request got no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoReply {
+    /// The request was sent, but it timed out or the session ended. It may still take effect.
+    OutcomeUnknown,
+    /// The session had already ended.
+    NotSent,
 }
 
-/// A session that many tasks can use at once. Clones are cheap and share the session, which ends when the last is dropped.
-#[derive(Clone, Debug)]
-pub struct SessionHandle {
-    multiplexer: Multiplexer,
-    /// Held by the one who arms.
-    arming: Arc<tokio::sync::Mutex<()>>,
-    clients: SessionClients,
-    pub(crate) backups: Backups,
-    /// What the cluster is.
+/// A connection to a cluster. Clones are cheap and can be used concurrently. The session ends when
+/// all its clones and [`Channels`] have been dropped.
+#[derive(Clone)]
+pub struct Session {
+    router: Arc<Router>,
+    /// Lets only one task at a time send an `Arm` request.
+    arm_lock: Arc<Mutex<()>>,
+    /// A fast path for writes and reads. Without it, they go through the hub's task.
+    clients: Option<Clients>,
+    pub backups: Backups,
+    /// The latest known state of the cluster.
     pub view: watch::Receiver<Arc<ClusterView>>,
-    /// What can be done with it.
     pub capabilities: Capabilities,
-    /// How the commands of its machine are written and shown.
+    /// Parses and formats the commands of the cluster's state machine.
     pub commands: &'static dyn CommandSet,
 }
 
-impl SessionHandle {
-    /// Shares a session; its events are dropped.
-    #[must_use]
-    pub fn take(session: Session) -> Self {
-        let this = Self::over(&session);
-        this.multiplexer.start(session.observations);
-        this
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Session").finish_non_exhaustive()
     }
+}
 
-    /// Shares a session, and gives its events from the first one on.
-    #[must_use]
-    pub fn listening(session: Session) -> (Self, mpsc::Receiver<Arc<ClusterEvent>>) {
-        let this = Self::over(&session);
-        let events = this.multiplexer.subscribe();
-        this.multiplexer.start(session.observations);
-        (this, events)
-    }
-
-    /// Shares the session of a console, which goes on with the returned one and misses no observation.
-    #[must_use]
-    pub fn beside_console(session: Session) -> (Self, Session) {
-        let this = Self::over(&session);
-        let console = this.session_with(this.multiplexer.start_with_console(session.observations));
-        (this, console)
-    }
-
-    /// One more session with the same cluster, such as that of a drill.
-    #[must_use]
-    pub fn open(&self) -> Session {
-        self.session_with(self.multiplexer.open_stream())
-    }
-
-    fn over(session: &Session) -> Self {
+impl Session {
+    /// Creates a session whose requests are answered by the other end of `channels`. Must be called
+    /// within a Tokio runtime.
+    pub fn new(
+        channels: Channels,
+        view: watch::Receiver<Arc<ClusterView>>,
+        capabilities: Capabilities,
+        commands: &'static dyn CommandSet,
+    ) -> Self {
+        let router = Arc::new(Router::new(channels));
         Self {
-            multiplexer: Multiplexer::new(session.operations.clone()),
-            arming: Arc::default(),
-            clients: session.clients.clone(),
-            backups: session.backups.clone(),
-            view: session.view.clone(),
-            capabilities: session.capabilities,
-            commands: session.commands,
+            router,
+            arm_lock: Arc::default(),
+            clients: None,
+            backups: Backups::default(),
+            view,
+            capabilities,
+            commands,
         }
     }
 
-    fn session_with(&self, (operations, observations): Stream) -> Session {
-        let Self { view, capabilities, commands, clients, backups, .. } = self.clone();
-        Session { operations, observations, view, capabilities, commands, clients, backups }
+    pub(super) fn with_clients(self, clients: Clients, backups: Backups) -> Self {
+        Self { clients: Some(clients), backups, ..self }
     }
 
-    /// Asks, and waits so long for the answer; `None`: as long as it takes.
-    pub async fn ask(&self, operation: Operation, within: Option<Duration>) -> AskResult {
-        if self.clients.take(&operation) {
+    /// Creates a session that has no cluster, so that every request fails.
+    pub fn closed(capabilities: Capabilities) -> Self {
+        let channels = Channels { requests: mpsc::channel(1).0, observations: mpsc::channel(1).1 };
+        Self::new(channels, watch::channel(Arc::default()).1, capabilities, default_commands())
+    }
+
+    /// Subscribes to the cluster's events. If nothing has used the session yet, this includes all
+    /// earlier events. A slow subscriber misses events, and sees a gap in their numbers.
+    pub fn subscribe(&self) -> mpsc::Receiver<Arc<ClusterEvent>> {
+        self.router.subscribe()
+    }
+
+    /// Opens channels for an event loop that needs answers and events in one ordered stream. The
+    /// caller must keep reading that stream, because a full stream delays all users of the session.
+    pub fn open_channels(&self) -> Channels {
+        self.router.open_channels()
+    }
+
+    /// Like [`Self::open_channels`], but an unused session without clones returns the hub's own
+    /// channels. Simulations rely on this, because a forwarding task would change their timing.
+    pub fn into_channels(self) -> Channels {
+        self.router.into_channels()
+    }
+
+    /// Sends an operation and waits for its answer.
+    pub async fn request(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
+        self.router.start();
+        if let Some(clients) = self.clients.as_ref().filter(|clients| clients.can_bypass_hub(&operation)) {
             return tokio::select! {
                 biased;
-                answer = self.clients.ask(operation, within) => answer.map_or(AskResult::NotTaken, AskResult::Answered),
-                // The cluster has ended.
-                () = self.multiplexer.closed() => AskResult::NoAnswer,
+                answer = clients.submit_or_read(operation, timeout) => answer.ok_or(NoReply::NotSent),
+                () = self.router.closed() => Err(NoReply::OutcomeUnknown),
             };
         }
-        Box::pin(self.ask_hub(operation, within)).await
+        Box::pin(self.request_through_hub(operation, timeout)).await
     }
 
-    async fn ask_hub(&self, operation: Operation, within: Option<Duration>) -> AskResult {
-        // The cluster knows whether a command was sent when time is up, so it is given a moment to say so.
+    async fn request_through_hub(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
-        let patience = within.map(|within| if is_client { within + LAST_WORDS } else { within });
-        let asked = self.multiplexer.ask(operation, within);
-        let answer = match patience {
-            Some(patience) => timeout(patience, asked).await.unwrap_or(Some(None)),
-            None => asked.await,
-        };
-        answer.map_or(AskResult::NotTaken, |answer| answer.map_or(AskResult::NoAnswer, AskResult::Answered))
+        let grace = if is_client { REPLY_GRACE } else { Duration::ZERO };
+        let reply = self.router.request(operation, timeout);
+        match timeout {
+            Some(timeout) => time::timeout(timeout + grace, reply).await.unwrap_or(Err(NoReply::OutcomeUnknown)),
+            None => reply.await,
+        }
     }
 
-    #[must_use]
-    pub fn now(&self) -> Arc<ClusterView> {
+    /// Returns the latest known state of the cluster, without waiting.
+    pub fn latest(&self) -> Arc<ClusterView> {
         self.view.borrow().clone()
     }
 
-    /// Waits until every node has been heard, or is known not to be; gives what is known when the time is over.
-    pub async fn settled(&self, within: Duration) -> Arc<ClusterView> {
+    /// Waits until every node has reported or is known to be unreachable. On timeout, returns the
+    /// incomplete view.
+    pub async fn settled(&self, timeout: Duration) -> Arc<ClusterView> {
         let mut view = self.view.clone();
-        // What has not settled in time is shown as it is.
-        if timeout(within, view.wait_for(|view| is_settled(view))).await.is_err() {
-            let _ = timeout(warm_up(&self.now()), view.wait_for(|view| is_settled(view))).await;
+        if time::timeout(timeout, view.wait_for(|view| is_settled(view))).await.is_err() {
+            let _ = time::timeout(warm_up(&self.latest()), view.wait_for(|view| is_settled(view))).await;
         }
-        self.now()
+        self.latest()
     }
 
-    /// Like [`Self::settled`], and also waits for the report of the leader, if any node follows one.
-    pub async fn settled_with_leader(&self, within: Duration) -> Arc<ClusterView> {
-        let is_leader_unheard = |view: &ClusterView| {
+    /// Like [`Self::settled`], but if any node follows a leader, also waits for that leader's report.
+    pub async fn settled_with_leader(&self, timeout: Duration) -> Arc<ClusterView> {
+        let is_leader_missing = |view: &ClusterView| {
             view.leader().is_none() && view.nodes.iter().any(|node| node.is_running() && node.leader.is_some())
         };
         let mut view = self.view.clone();
-        let _ = timeout(within, view.wait_for(|view| is_settled(view) && !is_leader_unheard(view))).await;
-        self.now()
+        let _ = time::timeout(timeout, view.wait_for(|view| is_settled(view) && !is_leader_missing(view))).await;
+        self.latest()
     }
 
-    /// The cluster as it is now: not older than any answer that was given before this was asked, to whomever.
-    pub async fn status(&self, within: Duration) -> Arc<ClusterView> {
-        let settled = self.settled(within).await;
-        match self.ask(Operation::Status, Some(within)).await {
-            AskResult::Answered(Answer::Status(view)) => view,
-            AskResult::Answered(_) | AskResult::NoAnswer | AskResult::NotTaken => settled,
+    /// Fetches a fresh view, which reflects every operation that completed before this call.
+    pub async fn status(&self, timeout: Duration) -> Arc<ClusterView> {
+        let settled = self.settled(timeout).await;
+        match self.request(Operation::Status, Some(timeout)).await {
+            Ok(Answer::Status(view)) => view,
+            Ok(_) | Err(_) => settled,
         }
     }
 
-    /// Asks for what takes an armed session, and arms it first if need be; all of it within this time. While no node is
-    /// heard it tries again. Many may ask at once: one arms, and the others wait for that.
-    pub async fn ask_armed(&self, operation: Operation, access: Access, reason: &str, within: Duration) -> AskResult {
-        let deadline = Instant::now() + within;
+    /// Unlocks changes with [`Self::arm`] if necessary, and then sends the operation. If no node is
+    /// reachable, this retries until the timeout, which covers both steps.
+    pub async fn request_armed(&self, operation: Operation, access: Access, reason: &str, timeout: Duration) -> Reply {
+        let deadline = Instant::now() + timeout;
+        let remaining = || deadline.saturating_duration_since(Instant::now());
         loop {
-            let armed = timeout_at(deadline, async {
-                let _one = self.arming.lock().await;
-                self.arm(access, reason, deadline.saturating_duration_since(Instant::now())).await
+            let armed = time::timeout_at(deadline, async {
+                let _guard = self.arm_lock.lock().await;
+                self.arm(access, reason, remaining()).await
             });
             let refused = match armed.await {
-                Ok(Ok(())) => {
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    let asked = self.ask(operation.clone(), Some(left)).await;
-                    // Its time was up in between.
-                    if !matches!(asked, AskResult::Answered(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
-                        return asked;
-                    }
-                    continue;
-                }
+                Ok(Ok(())) => match self.request(operation.clone(), Some(remaining())).await {
+                    // The unlocked period expired between the two requests.
+                    Ok(Answer::Refused { code: RefusalCode::NotArmed, .. }) => continue,
+                    reply => return reply,
+                },
                 Ok(Err(refused)) => refused,
                 Err(_) => Refused::new(RefusalCode::Unreachable, "no node responded in time"),
             };
             if refused.code != RefusalCode::Unreachable || Instant::now() >= deadline {
-                return AskResult::Answered(refused.into());
+                return Ok(refused.into());
             }
-            tokio::time::sleep_until(deadline.min(Instant::now() + ARM_AGAIN)).await;
+            time::sleep_until(deadline.min(Instant::now() + ARM_RETRY_INTERVAL)).await;
         }
     }
 
-    /// Arms an attached cluster for this access, if it is not already.
-    pub async fn arm(&self, access: Access, reason: &str, within: Duration) -> Result<(), Refused> {
-        if self.now().session.mode.allows(access) || matches!(self.now().session.mode, SessionMode::Own) {
+    /// Unlocks operations of the given access level. A session that attaches to a running cluster
+    /// is read-only until then.
+    pub async fn arm(&self, access: Access, reason: &str, timeout: Duration) -> Result<(), Refused> {
+        let view = self.latest();
+        if view.session.mode.allows(access) || matches!(view.session.mode, SessionMode::Own) {
             return Ok(());
         }
-        let operation = Operation::Arm { access, duration_us: ARMED_US, reason: reason.to_owned() };
-        match self.ask(operation, Some(within)).await {
-            AskResult::Answered(Answer::Done(_)) => Ok(()),
-            AskResult::Answered(Answer::Refused { code, why }) => Err(Refused::new(code, why)),
-            AskResult::Answered(answer) => {
-                Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::answer(&answer)))
-            }
-            AskResult::NoAnswer | AskResult::NotTaken => {
-                Err(Refused::new(RefusalCode::Unreachable, "the request to arm timed out"))
-            }
+        let operation = Operation::Arm { access, duration_us: ARM_DURATION_US, reason: reason.to_owned() };
+        match self.request(operation, Some(timeout)).await {
+            Ok(Answer::Done(_)) => Ok(()),
+            Ok(Answer::Refused { code, why }) => Err(Refused::new(code, why)),
+            Ok(answer) => Err(Refused::new(RefusalCode::Invalid, crate::model::narrate::answer(&answer))),
+            Err(_) => Err(Refused::new(RefusalCode::Unreachable, "the request to arm timed out")),
         }
     }
 
-    /// Waits until the cluster has ended.
-    pub async fn ended(&self) {
+    pub async fn wait_until_closed(&self) {
         let mut view = self.view.clone();
         while view.changed().await.is_ok() {}
     }
 }
 
-/// The extra time that polled members may need: a counter says nothing until it was watched for two election timeouts.
+/// Returns the extra time that polled members need. Their counters must be sampled for two election
+/// timeouts before they show whether the member makes progress.
 fn warm_up(view: &ClusterView) -> Duration {
     let cold = view.nodes.iter().filter(|node| node.vitals.polling.as_ref().is_some_and(|polling| !polling.is_warm));
     Duration::from_micros(cold.filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0)) * 3
 }
 
-/// Whether something is known of every node.
+/// Returns whether every node has reported or is known to be unreachable.
 #[must_use]
 pub fn is_settled(view: &ClusterView) -> bool {
     let known = |node: &crate::model::NodeView| match &node.run_state {
-        // A node to which the first connection is being made is not heard either.
-        RunState::Unreachable { .. } => view.real_us >= BELIEVED_AFTER_US,
+        // A node also appears unreachable while the first connection is still being made.
+        RunState::Unreachable { .. } => view.real_us >= CONNECT_GRACE_US,
         _ if node.vitals.polling.as_ref().is_some_and(|polling| !polling.is_warm) => false,
         state => *state != RunState::Starting && node.reach.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };
     !view.nodes.is_empty() && view.nodes.iter().all(known)
 }
 
-/// Whether any node of the cluster has been heard.
+/// Returns whether any node of the cluster has responded.
 #[must_use]
 pub fn is_reached(view: &ClusterView) -> bool {
-    let heard = |node: &crate::model::NodeView| match &node.run_state {
+    let has_responded = |node: &crate::model::NodeView| match &node.run_state {
         RunState::Unreachable { .. } => false,
         _ => node.reach.as_ref().is_none_or(|reach| reach.age_us.is_some()),
     };
-    view.nodes.iter().any(heard)
+    view.nodes.iter().any(has_responded)
 }

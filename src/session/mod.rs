@@ -10,75 +10,22 @@ pub mod handle;
 pub(crate) mod hub;
 pub mod launcher;
 pub mod member;
-mod multiplexer;
 pub mod outcome;
+mod router;
 #[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use tokio::sync::{mpsc, watch};
-
-use crate::machine::{CommandSet, default_commands};
-use crate::model::{Answer, Capabilities, ClusterView, Observation, Operation, OperationId, Request};
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
-pub use handle::SessionHandle;
+pub use handle::{NoReply, Reply, Session};
 pub use hub::FaultsLast;
 pub use hub::backups::{BackupError, BackupSpec, Backups};
-pub use hub::clients::SessionClients;
+pub use router::Channels;
 
 /// The maximum number of nodes that one session starts.
 pub const NODES_MAX: u64 = 25;
-
-/// A cluster as a console or a program holds it.
-pub struct Session {
-    /// What is asked of it.
-    pub operations: mpsc::Sender<Request>,
-    /// What happens, and the answers.
-    pub observations: mpsc::Receiver<Observation>,
-    pub view: watch::Receiver<Arc<ClusterView>>,
-    /// What can be done with it.
-    pub capabilities: Capabilities,
-    /// How the commands of its machine are written and shown.
-    pub commands: &'static dyn CommandSet,
-    /// Carries out commands and reads without the detour over `operations`.
-    pub clients: SessionClients,
-    /// Takes backups of it.
-    pub backups: Backups,
-}
-
-impl Session {
-    /// One whose cluster is over: nothing can be asked, and nothing will happen.
-    #[must_use]
-    pub fn ended(capabilities: Capabilities) -> Self {
-        Self {
-            operations: mpsc::channel(1).0,
-            observations: mpsc::channel(1).1,
-            view: watch::channel(Arc::default()).1,
-            capabilities,
-            commands: default_commands(),
-            clients: SessionClients::default(),
-            backups: Backups::default(),
-        }
-    }
-
-    /// Asks and waits for the answer; what happens meanwhile is passed over. `None`: the cluster has ended.
-    ///
-    /// For programs that do one thing at a time; a console reads `observations` itself.
-    pub async fn ask(&mut self, operation: Operation) -> Option<Answer> {
-        // Consoles count up from one.
-        let id = OperationId::MAX;
-        self.operations.send(Request::new(id, operation)).await.ok()?;
-        loop {
-            match self.observations.recv().await? {
-                Observation::Answered { id: answered, answer } if answered == id => return Some(answer),
-                Observation::Answered { .. } | Observation::Event(_) | Observation::Branch { .. } => {}
-            }
-        }
-    }
-}
 
 /// A handle for awaiting the shutdown of a session.
 pub struct Guard {

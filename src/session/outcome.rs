@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-use super::handle::AskResult;
+use super::{NoReply, Reply};
 use crate::check::history::{Call, EncodedCall, HistoryEvent};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::narrate::{self, safe};
@@ -45,21 +45,19 @@ pub enum OperationOutcome {
 impl OperationOutcome {
     /// Classifies the result of a request. `commands` decodes the state machine's reply.
     #[must_use]
-    pub fn of(result: AskResult, commands: &dyn CommandSet) -> Self {
+    pub fn of(result: Reply, commands: &dyn CommandSet) -> Self {
         match result {
-            AskResult::Answered(Answer::Client { outcome, node, .. }) => Self::of_client(outcome, node, commands),
-            AskResult::Answered(Answer::Refused { code, why: reason }) => Self::Fail { code, why: safe(&reason) },
-            AskResult::Answered(Answer::TimedOut { why: reason }) => {
-                Self::Info { code: RefusalCode::TimedOut, why: safe(&reason) }
-            }
-            AskResult::Answered(Answer::Done(message)) => {
-                Self::Fail { code: RefusalCode::Invalid, why: safe(&message) }
-            }
-            AskResult::Answered(Answer::Status(_)) => {
+            Ok(Answer::Client { outcome, node, .. }) => Self::of_client(outcome, node, commands),
+            Ok(Answer::Refused { code, why: reason }) => Self::Fail { code, why: safe(&reason) },
+            Ok(Answer::TimedOut { why: reason }) => Self::Info { code: RefusalCode::TimedOut, why: safe(&reason) },
+            Ok(Answer::Done(message)) => Self::Fail { code: RefusalCode::Invalid, why: safe(&message) },
+            Ok(Answer::Status(_)) => {
                 Self::Fail { code: RefusalCode::Invalid, why: "unexpected status response".into() }
             }
-            AskResult::NoAnswer => Self::Info { code: RefusalCode::TimedOut, why: "no response in time".into() },
-            AskResult::NotTaken => Self::not_sent("the cluster no longer accepts operations"),
+            Err(NoReply::OutcomeUnknown) => {
+                Self::Info { code: RefusalCode::TimedOut, why: "no response in time".into() }
+            }
+            Err(NoReply::NotSent) => Self::not_sent("the cluster no longer accepts operations"),
         }
     }
 

@@ -33,8 +33,10 @@ const STEP_TIMEOUT_MS: u64 = 180_000;
 type Frame = [Vec<String>; 2];
 
 /// Plays the scenes on a session, and returns the image. An error says why a step did not finish.
-pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
-    let mut state = State::new(session.view.borrow().clone(), session.capabilities);
+pub async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) -> Result<String, String> {
+    let mut state = State::new(session.latest(), session.capabilities);
+    let views = session.view.clone();
+    let mut channels = session.into_channels();
     state.presentation = Presentation::begin(scenes);
     state.layout.show_diagram(true);
     update(&mut state, UiEvent::Resize { width: SCREEN.width, height: SCREEN.height });
@@ -65,11 +67,11 @@ pub async fn record(mut session: Session, scenes: Vec<Scene>, theme: &Theme) -> 
             began_ms = now_ms;
             ready_ms = 0;
         }
-        events.extend(std::iter::from_fn(|| session.observations.try_recv().ok()).map(UiEvent::Observed));
-        events.push(UiEvent::View(session.view.borrow().clone()));
+        events.extend(std::iter::from_fn(|| channels.observations.try_recv().ok()).map(UiEvent::Observed));
+        events.push(UiEvent::View(views.borrow().clone()));
         for effect in events.into_iter().flat_map(|event| update(&mut state, event)) {
             if let Effect::Ask(request) = effect {
-                session.operations.try_send(request).map_err(|_| "the cluster has stopped")?;
+                channels.requests.try_send(request).map_err(|_| "the cluster has stopped")?;
             }
         }
         tokio::time::sleep(Duration::from_millis(TICK_MS)).await;

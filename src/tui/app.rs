@@ -27,7 +27,7 @@ use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, 
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, Observation, RefusalCode, Request};
 use crate::recording::{KEPT_BYTES, KEPT_BYTES_FOR_FILE, Record, RecordedLayout, Recording, SessionRecorder};
-use crate::session::{Session, SessionHandle};
+use crate::session::{Channels, Session};
 use crate::util::signals::{self, Signals};
 
 /// The tick interval while the dashboard is idle.
@@ -43,7 +43,7 @@ const SLOW_FRAME: Duration = Duration::from_millis(50);
 
 /// Shows a recording until the user quits, a signal arrives or the terminal closes.
 pub async fn run_replay(recording: Recording, options: TuiOptions) -> Result<ExitReason, TuiError> {
-    let session = Session::ended(replay::CAPABILITIES);
+    let session = Session::closed(replay::CAPABILITIES);
     let mut app = App::open(session, options)?;
     app.state.session.close();
     app.state.layout.set_automatic(app.options.picture.is_none());
@@ -95,6 +95,7 @@ struct ActiveReplay {
 /// The running dashboard, which connects a session to the terminal.
 struct App {
     session: Session,
+    channels: Channels,
     drills: DrillTask,
     options: TuiOptions,
     theme: CurrentTheme,
@@ -110,10 +111,10 @@ struct App {
 }
 
 impl App {
-    fn open(session: Session, options: TuiOptions) -> Result<Self, TuiError> {
+    fn open(mut session: Session, options: TuiOptions) -> Result<Self, TuiError> {
         let theme = CurrentTheme::new(&options)?;
-        let (shared, mut session) = SessionHandle::beside_console(session);
-        let drills = DrillTask::new(shared, options.write_report);
+        let channels = session.open_channels();
+        let drills = DrillTask::new(session.clone(), options.write_report);
         let first = session.view.borrow_and_update().clone();
         let mut state = State::new(first, session.capabilities);
         state.session.set_grammar(Grammar::new(session.commands));
@@ -135,6 +136,7 @@ impl App {
         let branches = Branches::default();
         let mut app = Self {
             session,
+            channels,
             drills,
             options,
             theme,
@@ -313,7 +315,7 @@ impl App {
                     Some(event) => vec![event],
                     None => return ExitReason::TerminalClosed,
                 },
-                seen = self.session.observations.recv(), if !self.state.session.is_closed() => self.drain(seen),
+                seen = self.channels.observations.recv(), if !self.state.session.is_closed() => self.drain(seen),
                 changed = self.session.view.changed(), if !self.state.session.is_closed() => vec![match changed {
                     Ok(()) => UiEvent::View(self.session.view.borrow_and_update().clone()),
                     Err(_) => UiEvent::ClusterGone,
@@ -371,7 +373,7 @@ impl App {
         let Some(first) = first else { return vec![UiEvent::ClusterGone] };
         let mut events = vec![UiEvent::Observed(first)];
         while events.len() < MAX_OBSERVATIONS_PER_FRAME
-            && let Ok(more) = self.session.observations.try_recv()
+            && let Ok(more) = self.channels.observations.try_recv()
         {
             events.push(UiEvent::Observed(more));
         }
@@ -484,7 +486,7 @@ impl App {
             Effect::OpenGroup(name) => return Err(ExitReason::OpenGroup(name)),
             Effect::Quit => return Err(ExitReason::Quit),
             Effect::Ask(request) => {
-                if let Some(observed) = send(&self.session, request) {
+                if let Some(observed) = send(&self.channels, request) {
                     return Ok(self.dispatch(UiEvent::Observed(observed)));
                 }
             }
@@ -557,9 +559,9 @@ fn until_next_second(start: Instant) -> Duration {
 }
 
 /// Sends a request to the session. Returns a refusal if the request cannot be queued.
-fn send(session: &Session, request: Request) -> Option<Observation> {
+fn send(channels: &Channels, request: Request) -> Option<Observation> {
     let id = request.id;
-    let (code, reason) = match session.operations.try_send(request) {
+    let (code, reason) = match channels.requests.try_send(request) {
         Ok(()) => return None,
         Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
         Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),

@@ -16,7 +16,7 @@ use super::panels::drills::{DrillRequest, DrillResult, DrillUpdate};
 use crate::drill::progress::DrillProgress;
 use crate::drill::report::text;
 use crate::drill::{DrillSettings, SuiteReport, catalog, file, run};
-use crate::session::SessionHandle;
+use crate::session::Session;
 
 /// The timeout for each request to the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ pub type WriteReport = fn(&SuiteReport) -> Result<PathBuf, String>;
 
 /// Runs drills on the cluster that is on the screen.
 pub(super) struct DrillTask {
-    session: SessionHandle,
+    session: Session,
     write: Option<WriteReport>,
     running: Option<Running>,
 }
@@ -40,7 +40,7 @@ struct Running {
 }
 
 impl DrillTask {
-    pub(super) const fn new(session: SessionHandle, write: Option<WriteReport>) -> Self {
+    pub(super) const fn new(session: Session, write: Option<WriteReport>) -> Self {
         Self { session, write, running: None }
     }
 
@@ -64,7 +64,7 @@ impl DrillTask {
             progress: Some(Arc::new(progress_sender)),
             ..DrillSettings::default()
         };
-        let session = self.session.open();
+        let session = self.session.clone();
         let write = self.write;
         let aborted = Arc::clone(&abort);
         let interrupt = Box::pin(async move { aborted.notified().await });

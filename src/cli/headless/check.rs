@@ -23,7 +23,7 @@ use crate::insight::{self, Presence, Reason, Upkeep, UpkeepLimits, Verdict};
 use crate::model::narrate::{safe, who_leads};
 use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, NodeView, RunState, SafetyVerdict, values};
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 use crate::util::units::{age, counted, or_dash};
 
 /// The examples at the end of `--help`.
@@ -166,10 +166,9 @@ pub async fn run(
     arguments: &CheckArguments,
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let handle = SessionHandle::take(session);
     let mut first_verdict = None;
     let verdict = loop {
-        let (view, list) = observe::diagnosis(&handle, &mut groups, arguments.endpoints.patience()).await;
+        let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.patience()).await;
         let verdict = match list.transpose() {
             Ok(groups) => evaluate_with_groups(&view, groups.as_deref(), arguments),
             Err(message) => CheckVerdict::unknown(&format!("cannot read the groups: {message}"), arguments),

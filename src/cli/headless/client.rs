@@ -29,7 +29,6 @@ use crate::machine;
 use crate::model::{Access, Level, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Session;
-use crate::session::handle::SessionHandle;
 use crate::util::codec::describe_json_error;
 use crate::util::text::sanitize_str;
 
@@ -70,18 +69,18 @@ struct ParsedRequest {
 }
 
 /// Returns a shareable handle. Fails unless the cluster runs the key-value store.
-fn into_handle(session: Session) -> anyhow::Result<SessionHandle> {
+fn check_supported(session: Session) -> anyhow::Result<Session> {
     anyhow::ensure!(
         machine::is_default(session.commands),
         "`client` works only with the key-value store, but this cluster runs the state machine `{}`: use \
          `submit`",
         sanitize_str(session.commands.name())
     );
-    Ok(SessionHandle::take(session))
+    Ok(session)
 }
 
 /// The session, or the message of a permanent connection error.
-type Connected = Result<SessionHandle, String>;
+type Connected = Result<Session, String>;
 
 /// The state that each request task needs.
 #[derive(Clone)]
@@ -110,20 +109,22 @@ impl Requester {
             },
             () = self.end.came() => None,
         };
-        let handle = match connected {
-            Some(Ok(handle)) => handle,
+        let session = match connected {
+            Some(Ok(session)) => session,
             Some(Err(message)) => return (op, fail(&message)),
             None => return (op, fail("the client exited before sending this request")),
         };
         let left = time_limit.saturating_sub(began.elapsed());
         let request = async {
             match operation {
-                Operation::Submit { .. } => handle.ask_armed(operation, Access::Operator, &self.reason, left).await,
-                _ => handle.ask(operation, Some(left)).await,
+                Operation::Submit { .. } => {
+                    session.request_armed(operation, Access::Operator, &self.reason, left).await
+                }
+                _ => session.request(operation, Some(left)).await,
             }
         };
         let outcome = tokio::select! {
-            request = request => OperationOutcome::of(request, handle.commands),
+            request = request => OperationOutcome::of(request, session.commands),
             () = self.end.came() => OperationOutcome::Info { code: RefusalCode::Unknown, why: "the client exited before the response arrived".into() },
         };
         (op, outcome)
@@ -163,12 +164,12 @@ pub async fn run(
             }
             session = &mut connecting, if connect.borrow().is_none() => {
                 // After a connection error, every request fails with that error's message.
-                let handle = session.and_then(into_handle).map_err(|error| {
+                let session = session.and_then(check_supported).map_err(|error| {
                     let message = sanitize_str(&with_causes(&error));
                     connect_error = Some(error);
                     message
                 });
-                connect.send_replace(Some(handle));
+                connect.send_replace(Some(session));
             }
             Some(ended) = in_flight.join_next(), if !in_flight.is_empty() => {
                 if let Ok((op, outcome)) = ended {

@@ -23,8 +23,7 @@ use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, Answer, ClusterView, Hosting, MemberPlan, Operation, policy};
 use crate::server::control::leases::TTL_MS_MAX;
-use crate::session::handle::{self, SessionHandle};
-use crate::session::{FaultsLast, Session};
+use crate::session::{FaultsLast, NoReply, Reply, Session};
 use crate::util::input;
 use crate::util::text::sanitize_str;
 
@@ -175,11 +174,11 @@ impl Script {
 
     /// Parses the script for a connected cluster. For another engine, this first waits for the
     /// member names.
-    async fn parse_for(&self, handle: &SessionHandle, timeout: Duration) -> Result<Plan, GrammarError> {
-        if handle.now().is_polled() {
-            handle.settled(timeout).await;
+    async fn parse_for(&self, session: &Session, timeout: Duration) -> Result<Plan, GrammarError> {
+        if session.latest().is_polled() {
+            session.settled(timeout).await;
         }
-        self.parse(handle.commands)
+        self.parse(session.commands)
     }
 
     /// Parses the script, and accepts any text as a state machine command. Errors refer to the
@@ -207,12 +206,7 @@ fn trailing_fault(plan: &Plan) -> Option<String> {
 
 /// Sends an operation and waits up to `--timeout`. Without that flag, submits and reads use the
 /// default timeout, and other operations wait until they finish.
-async fn ask(
-    handle: &SessionHandle,
-    input_line: &InputLine,
-    mut operation: Operation,
-    endpoints: &Endpoints,
-) -> handle::AskResult {
+async fn ask(session: &Session, input_line: &InputLine, mut operation: Operation, endpoints: &Endpoints) -> Reply {
     let within = match &mut operation {
         Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.patience()),
         Operation::Load { .. } => None,
@@ -225,7 +219,7 @@ async fn ask(
         }
         _ => endpoints.timeout,
     };
-    handle.ask(operation, within).await
+    session.request(operation, within).await
 }
 
 /// Returns the message for an operation that got no response.
@@ -306,51 +300,50 @@ pub async fn run(
     err: &mut dyn Write,
     end: &End,
 ) -> anyhow::Result<Exit> {
-    let handle = SessionHandle::take(session);
     let timeout = arguments.endpoints.patience();
-    let plan = script.parse_for(&handle, timeout).await?;
+    let plan = script.parse_for(&session, timeout).await?;
     let needs_view = plan.iter().any(|(_, operation)| needs_whole_view(operation));
-    let view = if needs_view { handle.settled_with_leader(timeout).await } else { handle.now() };
+    let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };
     if arguments.dry_run {
         return print_forecasts(&plan, &view, arguments.output.output, out);
     }
     check(&plan, &view, arguments)?;
     if let Some(reason) = &arguments.arm {
-        handle.arm(access(&plan), reason, timeout).await.map_err(not_armed)?;
+        session.arm(access(&plan), reason, timeout).await.map_err(not_armed)?;
     }
     let form = if arguments.output.output == Output::Table { Form::for_people() } else { Form::Json };
     let mut faults = false;
     for (input_line, operation) in plan {
         faults |= impact::ends_with_session(&operation);
-        if arguments.arm.is_none() && !handle.now().session.mode.allows(policy::of(&operation).armed_for()) {
+        if arguments.arm.is_none() && !session.latest().session.mode.allows(policy::of(&operation).armed_for()) {
             let text = sanitize_str(input_line.text.trim());
             return Err(NotAllowed(format!("`{text}` changes the cluster: add --arm REASON")).into());
         }
         if let Operation::Members(change) = &operation
             && arguments.output.output == Output::Table
-            && let Ok(plan) = MemberPlan::of(&handle.now(), change)
+            && let Ok(plan) = MemberPlan::of(&session.latest(), change)
         {
             writeln!(err, "{}; now {}", plan.tolerance(), plan.before)?;
         }
-        let forecast = forecast_document(&handle.now(), &operation);
+        let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {
-            answer = ask(&handle, &input_line, operation, &arguments.endpoints) => answer,
-            () = end.came() => handle::AskResult::NoAnswer,
+            answer = ask(&session, &input_line, operation, &arguments.endpoints) => answer,
+            () = end.came() => Err(NoReply::OutcomeUnknown),
         };
         let (line, succeeded) = match answer {
-            handle::AskResult::Answered(answer) => (
-                form.response_with_forecast(forecast, &input_line, &answer, handle.commands),
-                answer.is_success(handle.commands),
+            Ok(answer) => (
+                form.response_with_forecast(forecast, &input_line, &answer, session.commands),
+                answer.is_success(session.commands),
             ),
-            handle::AskResult::NoAnswer => (
+            Err(NoReply::OutcomeUnknown) => (
                 form.answered(
                     &input_line,
                     &Answer::TimedOut { why: no_response_message(end).to_owned() },
-                    handle.commands,
+                    session.commands,
                 ),
                 false,
             ),
-            handle::AskResult::NotTaken => (form.wrong(&input_line, "the cluster has stopped"), false),
+            Err(NoReply::NotSent) => (form.wrong(&input_line, "the cluster has stopped"), false),
         };
         writeln!(out, "{line}")?;
         out.flush()?;
@@ -362,11 +355,11 @@ pub async fn run(
         Some(hold) => {
             // Stop holding early on a signal, or if the session ends.
             let over = async {
-                tokio::select! { () = end.came() => {}, () = handle.ended() => {} }
+                tokio::select! { () = end.came() => {}, () = session.wait_until_closed() => {} }
             };
             let _ = tokio::time::timeout(hold, over).await;
         }
-        None if faults && handle.now().session.hosting == Hosting::Attached => {
+        None if faults && session.latest().session.hosting == Hosting::Attached => {
             writeln!(err, "faults expire when this command exits; use --hold TIME to keep them longer")?;
         }
         None => {}

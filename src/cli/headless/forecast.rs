@@ -13,7 +13,7 @@ use crate::insight::report::forecast::ForecastDocument;
 use crate::model::grammar::{self, GrammarError};
 use crate::model::{NO_LEADER, Operation};
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
@@ -52,8 +52,7 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = arguments.parse()?;
-    let handle = SessionHandle::take(session);
-    let view = handle.settled(arguments.endpoints.patience()).await;
+    let view = session.settled(arguments.endpoints.patience()).await;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());
     }

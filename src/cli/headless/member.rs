@@ -12,7 +12,7 @@ use crate::cli::errors::NotReached;
 use crate::insight::report::VERSION;
 use crate::model::{ClusterView, NodeView, Reach};
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 use crate::util::text::{columns, safe};
 
 #[derive(Clone, Debug, Args)]
@@ -78,7 +78,7 @@ impl Row {
 }
 
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let view = SessionHandle::take(session).status(arguments.endpoints.patience()).await;
+    let view = session.status(arguments.endpoints.patience()).await;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());
     }

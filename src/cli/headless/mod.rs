@@ -200,12 +200,12 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionNeeds)
     let target = endpoints.find()?;
     let timeout = endpoints.patience();
     if let Some(nodes) = target.lab() {
-        let (mut session, guard) =
+        let (session, guard) =
             native::start(Spec { follow_events: needs.wanted, ..Spec::new(nodes).real_time().in_memory() })?;
         // Wait for the first election, unless the command follows events and should show it.
         if !needs.wanted {
             let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
-            session.ask(Operation::Wait { condition: Condition::Converged, timeout_us }).await;
+            let _ = session.request(Operation::Wait { condition: Condition::Converged, timeout_us }, None).await;
         }
         return Ok((session, guard));
     }

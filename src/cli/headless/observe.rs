@@ -7,8 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::insight;
 use crate::model::ClusterView;
+use crate::session::Session;
 use crate::session::groups::{self, SurveyGroups, SurveyResult};
-use crate::session::handle::{SessionHandle, is_settled};
+use crate::session::handle::is_settled;
 
 const VIEW_INTERVAL: Duration = Duration::from_millis(200);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
@@ -21,7 +22,7 @@ pub type Groups = Option<Box<dyn SurveyGroups>>;
 
 /// Observes the cluster for the duration that `needed` returns, and then returns the latest view.
 pub(super) async fn view(
-    session: &SessionHandle,
+    session: &Session,
     timeout: Duration,
     needed: fn(&ClusterView) -> Duration,
 ) -> Arc<ClusterView> {
@@ -40,7 +41,7 @@ pub(super) async fn view(
 
 /// Waits until the session's group can be diagnosed, and elections in other groups have ended.
 pub(super) async fn diagnosis(
-    session: &SessionHandle,
+    session: &Session,
     groups: &mut Groups,
     timeout: Duration,
 ) -> (Arc<ClusterView>, Option<SurveyResult>) {

@@ -12,7 +12,7 @@ use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::table;
 use crate::model::ClusterView;
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
@@ -31,9 +31,8 @@ pub struct StatusArguments {
 
 /// Writes the state of the cluster.
 pub async fn run(session: Session, arguments: &StatusArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let handle = SessionHandle::take(session);
     let view =
-        super::observe::view(&handle, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
+        super::observe::view(&session, arguments.endpoints.patience(), crate::insight::time_to_count_members).await;
     write_status(&view, arguments.output.output, out)?;
     if !is_reached(&view) {
         return Err(NotReached::in_time().into());

@@ -16,7 +16,6 @@ use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Access, Answer, Level, Operation, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
-use crate::session::handle::{AskResult, SessionHandle};
 use crate::util::text::is_safe;
 
 /// The examples at the end of `--help`.
@@ -113,13 +112,12 @@ pub async fn submit(
     let operation = parse(session.commands, "submit", arguments.via, &arguments.command)?;
     warn_about_invisible_characters(&arguments.command, err)?;
     let timeout = arguments.endpoints.patience();
-    let handle = SessionHandle::take(session);
-    let response = handle.ask_armed(operation, Access::Operator, &arguments.arm, timeout).await;
-    if let AskResult::Answered(Answer::Refused { code: RefusalCode::AccessDenied, why: message }) = response {
+    let response = session.request_armed(operation, Access::Operator, &arguments.arm, timeout).await;
+    if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, why: message }) = response {
         return Err(NotAllowed(message).into());
     }
     let options = PrintOptions { output: arguments.output.output, raw: false, is_read: false };
-    print_outcome(&OperationOutcome::of(response, handle.commands), handle.commands, options, out, err)
+    print_outcome(&OperationOutcome::of(response, session.commands), session.commands, options, out, err)
 }
 
 /// Runs a query and prints the value.
@@ -136,10 +134,9 @@ pub async fn read(
     let operation = parse(session.commands, &verb, arguments.via, &arguments.query)?;
     warn_about_invisible_characters(&arguments.query, err)?;
     let timeout = arguments.endpoints.patience();
-    let handle = SessionHandle::take(session);
-    let outcome = OperationOutcome::of(handle.ask(operation, Some(timeout)).await, handle.commands);
+    let outcome = OperationOutcome::of(session.request(operation, Some(timeout)).await, session.commands);
     let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
-    print_outcome(&outcome, handle.commands, options, out, err)
+    print_outcome(&outcome, session.commands, options, out, err)
 }
 
 /// The options for printing an outcome.

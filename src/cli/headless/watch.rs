@@ -20,7 +20,7 @@ use crate::insight::report::status::StatusDocument;
 use crate::insight::{self, summary};
 use crate::model::{ClusterEvent, ClusterView};
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 
 /// The examples at the end of `--help`.
 pub const EXAMPLE: &str = "Examples:
@@ -56,8 +56,8 @@ impl WatchArguments {
 
 /// Prints events until `--for` elapses, shutdown is requested, or the connection is lost.
 pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Write, end: &End) -> anyhow::Result<Exit> {
-    let (handle, mut events) = SessionHandle::listening(session);
-    let mut view = handle.view.clone();
+    let mut events = session.subscribe();
+    let mut view = session.view.clone();
     let mut deadline = pin!(async {
         match arguments.span {
             Some(span) => tokio::time::sleep(span).await,
@@ -66,7 +66,7 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
     });
     let form = arguments.form();
     let first = tokio::select! {
-        first = handle.settled(arguments.endpoints.patience()) => first,
+        first = session.settled(arguments.endpoints.patience()) => first,
         () = end.came() => return Ok(Exit::Fine),
     };
     if !is_reached(&first) {
@@ -82,10 +82,10 @@ pub async fn run(session: Session, arguments: &WatchArguments, out: &mut dyn Wri
             () = &mut deadline => return printer.end(out),
             event = events.recv() => {
                 let Some(event) = event else { return Err(NotReached("lost the connection to the cluster".into()).into()) };
-                printer.print(&event, &handle.view.borrow(), out)?;
+                printer.print(&event, &session.view.borrow(), out)?;
                 // Print all queued events before flushing.
                 while let Ok(event) = events.try_recv() {
-                    printer.print(&event, &handle.view.borrow(), out)?;
+                    printer.print(&event, &session.view.borrow(), out)?;
                 }
                 out.flush()?;
             }

@@ -18,7 +18,7 @@ use crate::model::{ClusterView, Operation, Topic};
 use crate::raft::format_node_ids;
 use crate::session::Session;
 use crate::session::groups::SurveyResult;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 use crate::util::text::shell_word;
 
 /// The examples at the end of `--help`.
@@ -88,9 +88,8 @@ pub async fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let handle = SessionHandle::take(session);
     let mut groups = groups.filter(|_| arguments.about.is_empty());
-    let (view, list) = observe::diagnosis(&handle, &mut groups, arguments.endpoints.patience()).await;
+    let (view, list) = observe::diagnosis(&session, &mut groups, arguments.endpoints.patience()).await;
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {

@@ -3,6 +3,7 @@
 //! Run `BLESS=1 cargo test --lib cli::tests::golden` to update the files.
 
 use crate::node::ClientOutcome;
+use crate::session::{Channels, Session};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,8 +22,6 @@ use crate::machine::default_commands;
 use crate::machine::kv::KvReply;
 use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, RefusalCode, Request, RunState};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
-use crate::session::handle::AskResult;
-use crate::session::{Backups, Session, SessionClients};
 use clap::Parser as _;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::{mpsc, watch as latest};
@@ -53,15 +52,7 @@ fn mock_cluster(view: ClusterView) -> (Session, MockCluster) {
     let (sender, observations) = mpsc::channel(64);
     let (published, view) = latest::channel(Arc::new(view));
     (
-        Session {
-            operations,
-            observations,
-            view,
-            capabilities: ALL,
-            commands: default_commands(),
-            backups: Backups::default(),
-            clients: SessionClients::default(),
-        },
+        Session::new(Channels { requests: operations, observations }, view, ALL, default_commands()),
         MockCluster { requests, sender, view: published },
     )
 }
@@ -138,7 +129,7 @@ fn load_json_matches_golden_files() {
     };
     let mut tally = Tally::new().expect("the histogram should be created");
     compare("load_nothing.json", &shown(&tally, true));
-    let ok = OperationOutcome::of(AskResult::Answered(applied()), default_commands());
+    let ok = OperationOutcome::of(Ok(applied()), default_commands());
     for number in 1..=1_000 {
         tally.add(false, &ok, Duration::from_micros(number * 10));
         tally.add(true, &ok, Duration::from_micros(number));

@@ -2,6 +2,7 @@
 
 use crate::node::ClientOutcome;
 use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, NodeId, Term};
+use crate::session::{Channels, Session};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -17,7 +18,6 @@ use crate::model::{
     Answer, ClientsView, ClusterEvent, ClusterEventKind, ClusterView, Condition, Observation, Operation, Pace, Request,
     SafetyView, SessionMode, SessionView,
 };
-use crate::session::{Backups, Session, SessionClients};
 use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -120,9 +120,7 @@ impl Harness {
         let (published, view) = watch::channel(Arc::new(view()));
         let capabilities = crate::support::views::ALL;
         let commands = default_commands();
-        let backups = Backups::default();
-        let clients = SessionClients::default();
-        let session = Session { operations, observations, view, capabilities, commands, clients, backups };
+        let session = Session::new(Channels { requests: operations, observations }, view, capabilities, commands);
         let (input, read) = tokio::io::duplex(1 << 16);
         let (end, ended) = oneshot::channel::<()>();
         let ended = async move {

@@ -12,8 +12,8 @@ use crate::insight::report::VERSION;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::{COLUMNS, table};
 use crate::model::{
-    ActiveFault, Alarm, ClusterView, Dropped, Hosting, NodeView, Operation, PeerTraffic, Reach, Request, RunState,
-    SessionMode, Target, Traffic,
+    ActiveFault, Alarm, ClusterView, Dropped, Hosting, NodeView, Operation, PeerTraffic, Reach, RunState, SessionMode,
+    Target, Traffic,
 };
 use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
 use crate::util::text::width;
@@ -280,7 +280,7 @@ async fn status_reports_every_in_process_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let (session, guard) = started(3, &["wait leader"]).await;
-    let operations = session.operations.clone();
+    let operator = session.clone();
     let mut view = session.view.clone();
     let (call, end) = End::new();
     let old = view.borrow().leader().map(|leader| leader.id).expect("there should be a leader");
@@ -294,8 +294,8 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
             while !reports("\"e\":\"status\"") {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            let crash = Request::new(1, Operation::Crash(Target::Leader));
-            operations.send(crash).await.expect("the receiver should be open");
+            let crash = Operation::Crash(Target::Leader);
+            operator.request(crash, None).await.expect("the receiver should be open");
             let next = |view: &ClusterView| {
                 let leader = view.leader().filter(|leader| leader.id != old)?;
                 Some(format!("{} leads term {}: a majority voted for it", leader.id, leader.term?))
@@ -323,7 +323,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
             "{line}"
         );
     }
-    drop(operations);
+    drop(operator);
     guard.ended().await;
 }
 

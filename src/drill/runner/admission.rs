@@ -104,7 +104,7 @@ pub(super) fn new_node(view: &ClusterView) -> NodeId {
 impl Runner<'_> {
     /// Checks that the drill can run on this cluster.
     pub(super) async fn admit(&mut self) -> Result<(), Finding> {
-        let view = self.handle.now();
+        let view = self.session.latest();
         let Drill { nodes_min, cluster, .. } = self.drill;
         if !is_reached(&view) {
             return Err(Finding::new(DrillVerdict::Inconclusive, "no node is responding"));
@@ -121,7 +121,7 @@ impl Runner<'_> {
             return refused(format!(
                 "drill clients need the key-value store, but this cluster runs `{}`: use a [probe] and remove \
                  conditions on writes, reads and latency",
-                self.handle.commands.name()
+                self.session.commands.name()
             ));
         }
         let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
@@ -136,7 +136,7 @@ impl Runner<'_> {
             return refused(format!("{}: {NO_TERMINAL}", step.note));
         }
         if view.pace != Pace::REAL
-            && let Can::No(reason) = self.handle.capabilities.pace
+            && let Can::No(reason) = self.session.capabilities.pace
         {
             return refused(format!(
                 "drills measure in real time, but this cluster is running at {}: {reason}",
@@ -151,7 +151,7 @@ impl Runner<'_> {
         }
         if let Err(finding) = check_no_faults(&view) {
             // If the active fault belongs to another drill, tell the user to wait for that drill.
-            return match DrillLock::holder(self.handle.clone()).await {
+            return match DrillLock::holder(self.session.clone()).await {
                 Some(name) => refused(already_running_message(&name)),
                 None => Err(finding),
             };
@@ -208,12 +208,12 @@ impl Runner<'_> {
     /// Resolves the roles in `text` and parses it as a fault.
     pub(super) fn resolve_fault(&self, text: &str, roles: &[NodeId], new: NodeId) -> Result<StepFault, Finding> {
         let filled = names::fill(text, roles, new).or_else(|reason| refused(reason.0))?;
-        StepFault::parse(&filled, Grammar::new(self.handle.commands)).or_else(refused)
+        StepFault::parse(&filled, Grammar::new(self.session.commands)).or_else(refused)
     }
 
     /// Checks that `fault` can be injected and undone, and that it is not forbidden.
     pub(super) fn check_allowed(&self, view: &ClusterView, fault: &StepFault) -> Result<(), Finding> {
-        let text = fault.print(Grammar::new(self.handle.commands));
+        let text = fault.print(Grammar::new(self.session.commands));
         if let Some(word) = self.drill.forbidden_by(view, fault) {
             return refused(format!("`{text}`: the drill forbids it with `{word}` in `never`"));
         }
@@ -222,7 +222,7 @@ impl Runner<'_> {
             if insight::spare(view) == 0 {
                 return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
             }
-        } else if let Some(reason) = unsupported(operation, view, &self.handle.capabilities) {
+        } else if let Some(reason) = unsupported(operation, view, &self.session.capabilities) {
             return refused(format!("`{text}` {reason}"));
         }
         if let Operation::Members(change) = operation

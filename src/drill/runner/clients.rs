@@ -19,7 +19,7 @@ use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::ReplyValue;
 use crate::model::{Level, Operation};
 use crate::raft::NodeId;
-use crate::session::handle::SessionHandle;
+use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
@@ -38,7 +38,7 @@ const MAX_LEFTOVER_KEYS: u64 = 1_000;
 
 /// The clients of one drill.
 pub(super) struct Clients {
-    handle: SessionHandle,
+    session: Session,
     workload: Arc<CheckedWorkload>,
     regular: Generator,
     direct: Generator,
@@ -47,11 +47,11 @@ pub(super) struct Clients {
 
 impl Clients {
     /// Creates the clients without starting them. `started` is the start time of the drill.
-    pub(super) fn new(handle: SessionHandle, started: Instant, ledger: Ledger) -> Self {
+    pub(super) fn new(session: Session, started: Instant, ledger: Ledger) -> Self {
         let workload =
             Arc::new(CheckedWorkload { started, ledger: Mutex::new(ledger), is_stopped: AtomicBool::new(false) });
-        let generator = || Generator::new(handle.clone(), REQUEST_TIMEOUT);
-        Self { regular: generator(), direct: generator(), overload: generator(), workload, handle }
+        let generator = || Generator::new(session.clone(), REQUEST_TIMEOUT);
+        Self { regular: generator(), direct: generator(), overload: generator(), workload, session }
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -93,8 +93,8 @@ impl Clients {
     }
 
     async fn read_final_value(&self, read: ClientRequest) {
-        let response = self.handle.ask(operation(read.key.clone(), read.call, None), Some(REQUEST_TIMEOUT)).await;
-        let outcome = OperationOutcome::of(response, self.handle.commands);
+        let response = self.session.request(operation(read.key.clone(), read.call, None), Some(REQUEST_TIMEOUT)).await;
+        let outcome = OperationOutcome::of(response, self.session.commands);
         self.workload.end(read.op, &outcome);
         if let HistoryEvent::Ok { result, .. } = outcome.what() {
             let value = if let CallResult::Value(value) = result { value } else { None };
@@ -105,7 +105,7 @@ impl Clients {
     /// Deletes all keys of the drill. Returns the number of keys that could not be deleted.
     pub(super) async fn delete_keys(&self) -> usize {
         let keys = self.ledger().keys();
-        remove(&self.handle, keys).await
+        remove(&self.session, keys).await
     }
 }
 
@@ -180,14 +180,15 @@ fn concurrency(keys: usize) -> usize {
 }
 
 /// Deletes `keys`. Returns the number of keys that could not be deleted.
-pub(super) async fn remove(handle: &SessionHandle, keys: Vec<Bytes>) -> usize {
+pub(super) async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
     let mut remaining = keys.len();
-    let requests = stream::iter(keys).map(|key| handle.ask(operation(key, Call::Del, None), Some(REQUEST_TIMEOUT)));
+    let requests =
+        stream::iter(keys).map(|key| session.request(operation(key, Call::Del, None), Some(REQUEST_TIMEOUT)));
     let mut answers = requests.buffer_unordered(concurrency(remaining));
     let removing = async {
         while let Some(response) = answers.next().await {
             remaining -=
-                usize::from(matches!(OperationOutcome::of(response, handle.commands), OperationOutcome::Ok { .. }));
+                usize::from(matches!(OperationOutcome::of(response, session.commands), OperationOutcome::Ok { .. }));
         }
     };
     let _ = timeout(CLEANUP_TIMEOUT, removing).await;
@@ -195,12 +196,12 @@ pub(super) async fn remove(handle: &SessionHandle, keys: Vec<Bytes>) -> usize {
 }
 
 /// Lists the keys that an earlier run left under `prefix`.
-pub(super) async fn leftovers(handle: &SessionHandle, prefix: &str) -> Vec<Bytes> {
-    let Ok(query) = handle.commands.parse_query(&format!("LIST {prefix}- {MAX_LEFTOVER_KEYS}")) else {
+pub(super) async fn leftovers(session: &Session, prefix: &str) -> Vec<Bytes> {
+    let Ok(query) = session.commands.parse_query(&format!("LIST {prefix}- {MAX_LEFTOVER_KEYS}")) else {
         return Vec::new();
     };
     let read = Operation::Read { query, via: None, level: Level::Linearizable };
-    let entries = match OperationOutcome::of(handle.ask(read, Some(REQUEST_TIMEOUT)).await, handle.commands) {
+    let entries = match OperationOutcome::of(session.request(read, Some(REQUEST_TIMEOUT)).await, session.commands) {
         OperationOutcome::Ok { value: ReplyValue::Entries { entries, .. }, .. } => entries,
         _ => Vec::new(),
     };

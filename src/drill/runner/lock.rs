@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::check::history::Call;
 use crate::drill::verify::ledger::{PREFIX, decode_name, encode_name};
 use crate::machine::ReplyValue;
-use crate::session::handle::SessionHandle;
+use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 
 /// The interval at which the holder changes the lock's value.
@@ -35,7 +35,7 @@ fn key() -> Bytes {
 
 /// An acquired drill lock.
 pub(super) struct DrillLock {
-    handle: SessionHandle,
+    session: Session,
     /// The heartbeat task, which is aborted when the lock is dropped.
     heartbeat: JoinSet<()>,
     taken_by: Arc<OnceLock<String>>,
@@ -46,7 +46,7 @@ pub(super) struct DrillLock {
 /// Reads and writes the lock's key on behalf of one drill.
 #[derive(Clone)]
 struct LockClient {
-    handle: SessionHandle,
+    session: Session,
     /// The prefix that identifies the values written by this drill.
     owner_id: String,
 }
@@ -79,8 +79,8 @@ impl LockClient {
 
     async fn ask(&self, call: Call) -> OperationOutcome {
         OperationOutcome::of(
-            self.handle.ask(operation(key(), call, None), Some(REQUEST_TIMEOUT)).await,
-            self.handle.commands,
+            self.session.request(operation(key(), call, None), Some(REQUEST_TIMEOUT)).await,
+            self.session.commands,
         )
     }
 
@@ -149,8 +149,8 @@ impl LockClient {
 
 impl DrillLock {
     /// Acquires the lock. Fails if another drill holds it or its key contains other data.
-    pub(super) async fn take(handle: SessionHandle, name: &str, run: u64) -> Result<Self, String> {
-        let holder = LockClient { handle: handle.clone(), owner_id: format!("{} {run:016x}", encode_name(name)) };
+    pub(super) async fn take(session: Session, name: &str, run: u64) -> Result<Self, String> {
+        let holder = LockClient { session: session.clone(), owner_id: format!("{} {run:016x}", encode_name(name)) };
         let (value, interrupted) = holder.take().await?;
         let taken_by = Arc::new(OnceLock::new());
         let mut heartbeat = JoinSet::new();
@@ -158,12 +158,12 @@ impl DrillLock {
         heartbeat.spawn(async move {
             let _ = shared.set(holder.send_heartbeats(value).await);
         });
-        Ok(Self { handle, heartbeat, taken_by, interrupted })
+        Ok(Self { session, heartbeat, taken_by, interrupted })
     }
 
     /// Returns the name of the drill that is sending heartbeats, if any.
-    pub(super) async fn holder(handle: SessionHandle) -> Option<String> {
-        let reader = LockClient { handle, owner_id: String::new() };
+    pub(super) async fn holder(session: Session) -> Option<String> {
+        let reader = LockClient { session, owner_id: String::new() };
         let mut first = None;
         for _ in 0..MAX_HOLDER_READS {
             // Reads may fail while the other drill's fault is active.
@@ -188,7 +188,7 @@ impl DrillLock {
         self.heartbeat.shutdown().await;
         if self.taken_by().is_none() {
             // If the delete fails, the next drill waits for the lock to expire.
-            let _ = self.handle.ask(operation(key(), Call::Del, None), Some(EXPIRY)).await;
+            let _ = self.session.request(operation(key(), Call::Del, None), Some(EXPIRY)).await;
         }
     }
 }

@@ -39,8 +39,7 @@ use super::verify::ledger::{Ledger, PREFIX, run_prefix};
 use super::verify::watch::{ConditionResult, ConditionWatch, Ruling};
 use crate::model::{Answer, ClusterEvent, ClusterView, Condition, Hosting, Operation};
 use crate::recording::SessionRecorder;
-use crate::session::Session;
-use crate::session::handle::{AskResult, SessionHandle};
+use crate::session::{NoReply, Reply, Session};
 use crate::util::text::utc;
 use crate::util::units::counted;
 use crate::{insight, machine};
@@ -106,7 +105,7 @@ pub type Interrupt = Pin<Box<dyn Future<Output = ()> + Send>>;
 struct Runner<'a> {
     drill: &'a Drill,
     settings: &'a DrillSettings,
-    handle: SessionHandle,
+    session: Session,
     events: mpsc::Receiver<Arc<ClusterEvent>>,
     started: Instant,
     /// The view of the cluster before the first fault.
@@ -136,11 +135,11 @@ pub async fn run(
     log: &mut (dyn FnMut(&str) + Send),
     interrupt: Interrupt,
 ) -> DrillReport {
-    let (handle, events) = SessionHandle::listening(session);
+    let events = session.subscribe();
     let started = Instant::now();
     let mut drill = drill.clone();
-    let notes = drill.adapt_to(&*handle.settled(settings.patience).await);
-    if !machine::is_default(handle.commands) {
+    let notes = drill.adapt_to(&*session.settled(settings.patience).await);
+    if !machine::is_default(session.commands) {
         drill.drop_clients();
     }
     let drill = &drill;
@@ -151,22 +150,22 @@ pub async fn run(
         settings,
         events,
         started,
-        before: handle.now(),
+        before: session.latest(),
         setup: SessionSetup::new(needed_access(drill, &settings.hooks)),
         lock: None,
-        clients: Clients::new(handle.clone(), started, ledger),
+        clients: Clients::new(session.clone(), started, ledger),
         probes: None,
         alert: None,
         guesses: Vec::new(),
         abort: AbortMonitor::new(drill, interrupt),
-        safety: SafetyMonitor::new(&handle.now()),
+        safety: SafetyMonitor::new(&session.latest()),
         undo: UndoLog::default(),
         context: StepContext::default(),
         stats: StepStats::default(),
         timeline: Timeline::new(log, settings.recorder.as_deref()),
         progress: ProgressTracker::default(),
         report: DrillReport::blank(drill, seed),
-        handle,
+        session,
     };
     runner.report.notes.extend(notes);
     let result = runner.execute().await;
@@ -175,7 +174,7 @@ pub async fn run(
 
 impl Runner<'_> {
     async fn execute(&mut self) -> Result<(), Finding> {
-        let view = self.handle.now();
+        let view = self.session.latest();
         self.report.cluster.clone_from(&view.name);
         self.report.hosting = view.session.hosting.name();
         self.report.nodes = view.nodes.len();
@@ -183,7 +182,7 @@ impl Runner<'_> {
         self.report.at = (unix_us > 0).then(|| utc(Duration::from_micros(unix_us)));
         self.progress.set_activity("checking prerequisites");
         self.admit().await?;
-        self.setup.apply(&self.handle, self.settings).await?;
+        self.setup.apply(&self.session, self.settings).await?;
         if self.drill.clients > 0 {
             self.acquire_lock().await?;
             self.clients.start(self.drill.clients, self.drill.rate);
@@ -204,7 +203,7 @@ impl Runner<'_> {
         self.measure_baseline().await?;
         // Advice is based on the state of the nodes and disks under the baseline load.
         self.before =
-            Arc::new(without_earlier_losses(&self.before, &*self.handle.status(self.settings.patience).await));
+            Arc::new(without_earlier_losses(&self.before, &*self.session.status(self.settings.patience).await));
         self.check_no_alert().await?;
         self.prompt_for_guess().await?;
         let steps_started_us = self.now_us();
@@ -233,22 +232,24 @@ impl Runner<'_> {
 
     /// Acquires the drill lock, and deletes any keys that an interrupted drill left behind.
     async fn acquire_lock(&mut self) -> Result<(), Finding> {
-        let taking = DrillLock::take(self.handle.clone(), &self.drill.name, self.settings.run);
+        let taking = DrillLock::take(self.session.clone(), &self.drill.name, self.settings.run);
         let taken = self.poll_during(timeout(Duration::from_micros(STEADY_STATE_TIMEOUT_US), taking)).await?;
         match taken {
             Ok(Ok(lock)) => self.lock = Some(lock),
             Ok(Err(reason)) => return refused(reason),
             Err(_) => {
-                let reason =
-                    format!("the cluster was not steady before the drill: {}", insight::summary(&self.handle.now()));
+                let reason = format!(
+                    "the cluster was not steady before the drill: {}",
+                    insight::summary(&self.session.latest())
+                );
                 return Err(Finding::new(DrillVerdict::Inconclusive, reason));
             }
         }
         let Some((name, run)) = self.lock.as_mut().and_then(|lock| lock.interrupted.take()) else { return Ok(()) };
-        let keys = clients::leftovers(&self.handle, &run_prefix(&name, run)).await;
+        let keys = clients::leftovers(&self.session, &run_prefix(&name, run)).await;
         if !keys.is_empty() {
             let count = counted(keys.len(), "key", "keys");
-            let remaining = clients::remove(&self.handle, keys).await;
+            let remaining = clients::remove(&self.session, keys).await;
             let now =
                 if remaining == 0 { "now removed".to_owned() } else { format!("{remaining} could not be removed") };
             self.report.notes.push(format!("the drill `{name}` was interrupted and left {count} behind: {now}"));
@@ -265,7 +266,7 @@ impl Runner<'_> {
         } else {
             details.join(", ")
         };
-        format!("{list}; {}", insight::summary(&self.handle.now()))
+        format!("{list}; {}", insight::summary(&self.session.latest()))
     }
 
     /// Waits up to `within_us` for all steady-state conditions to hold at the same time.
@@ -355,9 +356,9 @@ impl Runner<'_> {
         if let Some(violation) = self.safety.violation() {
             finding = finding.or_worse(violation);
         }
-        self.setup.restore_pace(&self.handle, self.settings).await;
+        self.setup.restore_pace(&self.session, self.settings).await;
         self.note_probe_failures();
-        let view = self.handle.now();
+        let view = self.session.latest();
         let load = self.clients.ledger().curve(self.now_us());
         let report = &mut self.report;
         report.load = load;
@@ -370,7 +371,7 @@ impl Runner<'_> {
             report.advice = advise(&self.before, report);
         }
         report.took_us = self.started.elapsed().as_micros() as u64;
-        self.setup.disarm(&self.handle, self.settings).await;
+        self.setup.disarm(&self.session, self.settings).await;
         self.report
     }
 
@@ -415,12 +416,12 @@ impl Runner<'_> {
     /// clients may still be writing.
     async fn check_convergence(&mut self) -> Finding {
         let held = Finding::new(DrillVerdict::Held, "");
-        if self.handle.now().session.hosting == Hosting::Attached {
+        if self.session.latest().session.hosting == Hosting::Attached {
             return held;
         }
         let wait = Operation::Wait { condition: Condition::Converged, timeout_us: STEADY_STATE_TIMEOUT_US };
-        match self.handle.ask(wait, None).await {
-            AskResult::Answered(Answer::Done(_)) => held,
+        match self.session.request(wait, None).await {
+            Ok(Answer::Done(_)) => held,
             response => {
                 let reason = format!("the nodes did not converge: {}", describe_response(&response));
                 Finding::new(DrillVerdict::Broke, reason)
@@ -430,10 +431,10 @@ impl Runner<'_> {
 }
 
 /// Formats the response to a request for display.
-fn describe_response(response: &AskResult) -> String {
+fn describe_response(response: &Reply) -> String {
     match response {
-        AskResult::Answered(answer) => crate::model::narrate::answer(answer),
-        AskResult::NoAnswer => "the request timed out".to_owned(),
-        AskResult::NotTaken => "the cluster has stopped".to_owned(),
+        Ok(answer) => crate::model::narrate::answer(answer),
+        Err(NoReply::OutcomeUnknown) => "the request timed out".to_owned(),
+        Err(NoReply::NotSent) => "the cluster has stopped".to_owned(),
     }
 }

@@ -94,12 +94,12 @@ impl Runner<'_> {
 
     /// Returns a view whose reports and counters were all read after this call started.
     pub(super) async fn fresh_view(&mut self) -> Result<Arc<ClusterView>, Finding> {
-        let handle = self.handle.clone();
+        let session = self.session.clone();
         let request_timeout = self.settings.patience;
-        if !handle.now().is_polled() {
-            return Ok(handle.status(request_timeout).await);
+        if !session.latest().is_polled() {
+            return Ok(session.status(request_timeout).await);
         }
-        let since_us = handle.now().real_us + COUNTERS_LAG_US;
+        let since_us = session.latest().real_us + COUNTERS_LAG_US;
         let is_fresh = |view: &ClusterView| {
             let mut polled = view
                 .nodes
@@ -109,7 +109,7 @@ impl Runner<'_> {
             polled.all(|polling| polling.counters_age_us.is_some_and(|age_us| since_us + age_us <= view.real_us))
         };
         self.poll_until(request_timeout.as_micros() as u64, is_fresh).await?;
-        Ok(handle.now())
+        Ok(session.latest())
     }
 
     /// Returns the increase of the clients' median latency over the baseline.
@@ -149,7 +149,7 @@ impl Runner<'_> {
         holds: impl Fn(&ClusterView) -> bool,
     ) -> Result<bool, Finding> {
         let until_us = self.now_us() + within_us;
-        while !holds(&self.handle.now()) {
+        while !holds(&self.session.latest()) {
             self.poll(&mut [])?;
             if self.now_us() >= until_us {
                 return Ok(false);
@@ -185,7 +185,7 @@ impl Runner<'_> {
             self.stats.observe_event(&event);
             self.timeline.record_event(at_us, &event);
         }
-        let view = self.handle.now();
+        let view = self.session.latest();
         self.timeline.record_view(self.now_us(), &view);
         self.safety.observe_view(&view);
         if let Some(change) = self.timeline.describe_leader_change(&view) {
@@ -216,7 +216,7 @@ impl Runner<'_> {
         if let Some(violation) = self.safety.violation() {
             return Err(violation);
         }
-        if self.handle.view.has_changed().is_err() {
+        if self.session.view.has_changed().is_err() {
             return aborted("the session was closed".to_owned());
         }
         if !self.abort.is_enabled() {
@@ -225,7 +225,7 @@ impl Runner<'_> {
         if let Some(name) = self.lock.as_ref().and_then(DrillLock::taken_by) {
             return aborted(format!("the drill `{name}` has taken over the cluster"));
         }
-        if let Some(failure) = self.abort.detect_unrelated_failure(&self.handle.now(), at_us) {
+        if let Some(failure) = self.abort.detect_unrelated_failure(&self.session.latest(), at_us) {
             self.log(&failure);
             return aborted(failure);
         }

@@ -52,7 +52,7 @@ impl Runner<'_> {
         self.progress.set_question(None);
         if !self.report.steady_before.is_empty() {
             // The session's write access may have nearly expired during the prompt.
-            self.setup.rearm(&self.handle, self.settings).await;
+            self.setup.rearm(&self.session, self.settings).await;
         }
         Ok(line)
     }

@@ -12,7 +12,6 @@ use crate::drill::spec::Step;
 use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, Reading, take_readings};
 use crate::model::{ClusterView, Hosting, MemberOperation, NodeView, Operation, Target, grammar, impact};
 use crate::raft::{Configuration, NodeId};
-use crate::session::handle::AskResult;
 use crate::util::units::duration;
 
 /// The length of each measurement after a fault is undone. Nodes send one probe per second.
@@ -109,7 +108,7 @@ impl Runner<'_> {
         }
         let mut undo = std::mem::take(&mut self.undo.operations);
         undo.dedup();
-        let view = self.handle.now();
+        let view = self.session.latest();
         // A node that was removed during the fault cannot be restarted.
         let is_gone = |operation: &Operation| match operation {
             Operation::Restart(Target::Node(node)) => view.node(*node).is_none(),
@@ -117,8 +116,8 @@ impl Runner<'_> {
         };
         undo.retain(|operation| !is_gone(operation));
         for operation in undo {
-            let response = self.handle.ask(operation.clone(), Some(self.settings.patience)).await;
-            let succeeded = matches!(&response, AskResult::Answered(answer) if answer.is_good());
+            let response = self.session.request(operation.clone(), Some(self.settings.patience)).await;
+            let succeeded = matches!(&response, Ok(answer) if answer.is_good());
             let text = grammar::print(&operation);
             if succeeded {
                 self.timeline.record_operation(self.now_us(), &text, &view);
@@ -266,13 +265,13 @@ impl Runner<'_> {
                     .notes
                     .push(format!("`member {change}` cannot be undone, so the membership change remains"));
             };
-            if !restores(&undo, &self.before.members, &self.handle.status(self.settings.patience).await.members) {
+            if !restores(&undo, &self.before.members, &self.session.status(self.settings.patience).await.members) {
                 continue;
             }
             let undo = Operation::Members(undo);
             let text = grammar::print(&undo);
-            let response = self.handle.ask(undo, None).await;
-            if matches!(&response, AskResult::Answered(answer) if answer.is_good()) {
+            let response = self.session.request(undo, None).await;
+            if matches!(&response, Ok(answer) if answer.is_good()) {
                 self.log(&format!("{text}: {}", describe_response(&response)));
             } else {
                 self.report.notes.push(format!(

@@ -23,7 +23,7 @@ use crate::insight;
 use crate::model::grammar::{self, Grammar};
 use crate::model::{Answer, ClusterView, Judgement, Operation, PastForecast, RefusalCode};
 use crate::raft::NodeId;
-use crate::session::handle::AskResult;
+use crate::session::Reply;
 
 /// The time within which a step's start condition must hold.
 const START_TIMEOUT_US: u64 = 60_000_000;
@@ -48,7 +48,7 @@ struct ActiveFaults {
 /// The operations that run in the background while a step's faults are active.
 struct BackgroundOperations {
     texts: Vec<String>,
-    answers: mpsc::UnboundedReceiver<AskResult>,
+    answers: mpsc::UnboundedReceiver<Reply>,
     task: JoinSet<()>,
 }
 
@@ -59,7 +59,7 @@ impl BackgroundOperations {
         let mut all = Vec::new();
         for text in &self.texts {
             let answer = self.answers.recv().await;
-            let is_done = matches!(&answer, Some(AskResult::Answered(answer)) if answer.is_good());
+            let is_done = matches!(&answer, Some(Ok(answer)) if answer.is_good());
             let status = if is_done { Ruling::Held } else { Ruling::Failed };
             let seen = answer.map_or_else(|| "not finished in time".to_owned(), |answer| describe_response(&answer));
             all.push(ConditionResult { condition: text.clone(), status, seen, after_us: None });
@@ -116,7 +116,7 @@ impl Runner<'_> {
         let ended_us = self.now_us();
         measured.slowdown_us = self.slowdown_us();
         let metrics = self.stats.take_ranges(self.report.baseline.as_ref());
-        let forecasts = if self.drill.forecast { forecasts(&self.handle.now(), earlier) } else { Vec::new() };
+        let forecasts = if self.drill.forecast { forecasts(&self.session.latest(), earlier) } else { Vec::new() };
         measured.lasted_us = ended_us.saturating_sub(early_us);
         measured.write_waits_us = self.stats.take_write_waits();
         self.clients.write_to_targets(&[]);
@@ -161,15 +161,15 @@ impl Runner<'_> {
     /// Runs the step's `prepare` operations.
     async fn prepare(&mut self, step: &Step, roles: &[NodeId]) -> Result<(), Finding> {
         for text in &step.prepare {
-            let (operation, text) = self.resolve_operation(text, roles, &self.handle.now())?;
-            let handle = self.handle.clone();
-            let response = self.poll_during(handle.ask(operation, None)).await?;
-            let succeeded = matches!(&response, AskResult::Answered(answer) if answer.is_good());
+            let (operation, text) = self.resolve_operation(text, roles, &self.session.latest())?;
+            let session = self.session.clone();
+            let response = self.poll_during(session.request(operation, None)).await?;
+            let succeeded = matches!(&response, Ok(answer) if answer.is_good());
             if !succeeded {
                 let reason = format!("`{text}` failed: {}", describe_response(&response));
                 return Err(Finding::new(DrillVerdict::Inconclusive, reason));
             }
-            self.timeline.record_operation(self.now_us(), &text, &handle.now());
+            self.timeline.record_operation(self.now_us(), &text, &session.latest());
             self.log(&format!("{text}: {}", describe_response(&response)));
         }
         Ok(())
@@ -185,7 +185,7 @@ impl Runner<'_> {
     ) -> Result<(Operation, String), Finding> {
         match self.resolve_fault(text, roles, new_node(view))? {
             StepFault::Operation(operation) => {
-                let text = Grammar::new(self.handle.commands).print(&operation);
+                let text = Grammar::new(self.session.commands).print(&operation);
                 if let Operation::Members(change) = &operation {
                     self.undo.add_member_change(change.clone());
                 }
@@ -205,16 +205,16 @@ impl Runner<'_> {
         let operations = step.meanwhile.iter().map(|text| self.resolve_operation(text, roles, view));
         let operations: Vec<_> = operations.collect::<Result<_, _>>()?;
         for (_, text) in &operations {
-            self.timeline.record_operation(self.now_us(), text, &self.handle.now());
+            self.timeline.record_operation(self.now_us(), text, &self.session.latest());
         }
         let texts = operations.iter().map(|(_, text)| text.clone()).collect();
-        let handle = self.handle.clone();
+        let session = self.session.clone();
         let (sender, answers) = mpsc::unbounded_channel();
         let mut task = JoinSet::new();
         task.spawn(async move {
             for (operation, _) in operations {
                 // The receiver is gone if the step was aborted.
-                let _ = sender.send(handle.ask(operation, None).await);
+                let _ = sender.send(session.request(operation, None).await);
             }
         });
         Ok(BackgroundOperations { texts, answers, task })
@@ -250,11 +250,11 @@ impl Runner<'_> {
             view.nodes.iter().chain(&self.before.nodes).filter(|node| node.is_running()).map(|node| node.id).collect();
         self.abort.watch_bystanders(running, targets.clone());
         self.stats.start(at_us, view);
-        let grammar = Grammar::new(self.handle.commands);
+        let grammar = Grammar::new(self.session.commands);
         let texts: Vec<_> = faults.iter().map(|fault| fault.print(grammar)).collect();
         let mut claims = Vec::new();
         for (index, (fault, text)) in faults.iter().zip(&texts).enumerate() {
-            let now = if index == 0 { Arc::clone(view) } else { self.handle.status(self.settings.patience).await };
+            let now = if index == 0 { Arc::clone(view) } else { self.session.status(self.settings.patience).await };
             self.check_allowed(&now, fault)?;
             let claim = FaultClaim::of_step(fault, members).map_err(refused)?;
             if let StepFault::Operation(operation) = fault {
@@ -292,9 +292,9 @@ impl Runner<'_> {
         }
         // Register the undo first, because the fault may take effect even if the request times out.
         self.undo.add_fault(operation);
-        match self.handle.ask(operation.clone(), Some(self.settings.patience)).await {
-            AskResult::Answered(answer) if answer.is_good() => Ok(()),
-            AskResult::Answered(Answer::Refused { code, why: reason }) if code != RefusalCode::Unreachable => {
+        match self.session.request(operation.clone(), Some(self.settings.patience)).await {
+            Ok(answer) if answer.is_good() => Ok(()),
+            Ok(Answer::Refused { code, why: reason }) if code != RefusalCode::Unreachable => {
                 Err(refused(format!("`{text}`: {reason}")))
             }
             response => {
@@ -348,7 +348,7 @@ impl Runner<'_> {
         at_us: u64,
         lasted_us: u64,
     ) -> StepReport {
-        let view = self.handle.now();
+        let view = self.session.latest();
         let metrics = self.clients.ledger().metrics(self.stats.started_us(), self.now_us());
         let terms =
             highest_term(&view).zip(self.context.term_before).map(|(now, before)| now.0.saturating_sub(before.0));

@@ -31,17 +31,19 @@ pub struct Stuck {
 }
 
 /// Plays all scenes to the end, without answering the audience questions.
-pub async fn rehearse(mut session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, Stuck> {
+pub async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Result<Show, Stuck> {
     let grammar = Grammar::new(session.commands);
+    let mut views = session.view.clone();
+    let mut channels = session.into_channels();
     let mut show = Show::begin(scenes);
     let mut next_id = 1;
     let mut began = Instant::now();
     let mut done_at = None;
     loop {
-        let view = session.view.borrow_and_update().clone();
+        let view = views.borrow_and_update().clone();
         if let Some(operation) = show.observe(&view, grammar) {
             show.sent(next_id);
-            let sent = session.operations.send(Request::new(next_id, operation)).await;
+            let sent = channels.requests.send(Request::new(next_id, operation)).await;
             next_id += 1;
             if sent.is_err() {
                 show.trouble = Some(String::from("the cluster has stopped"));
@@ -66,7 +68,7 @@ pub async fn rehearse(mut session: Session, scenes: Arc<Vec<Scene>>) -> Result<S
             continue;
         }
         if let Ok(Some(Observation::Answered { id, answer })) =
-            timeout(POLL_INTERVAL, session.observations.recv()).await
+            timeout(POLL_INTERVAL, channels.observations.recv()).await
         {
             show.answered(id, &answer, grammar);
         }

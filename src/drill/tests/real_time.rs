@@ -204,18 +204,18 @@ async fn guard_or_interrupt_aborts_drill_and_heals_faults() {
     assert!(cut.verdict == DrillVerdict::Aborted && cut.faults[0].starts_with("isolate n"), "{cut:#?}");
     assert_eq!(guarded.steady_after.len(), 3, "steady state should still be checked");
 
-    let (mut session, guard) = native::start(three_nodes()).expect("the cluster starts");
+    let (session, guard) = native::start(three_nodes()).expect("the cluster starts");
     let mut view = session.view.clone();
-    let operations = session.operations.clone();
+    let keep_open = session.clone();
     let mut observed = session.view.clone();
     let interrupt = Box::pin(async move {
         view.wait_for(|view| !view.faults.is_empty()).await.expect("the session should be open");
     });
-    session.ask(Operation::Status).await.expect("the session should be open");
+    session.request(Operation::Status, None).await.expect("the session should be open");
     let report = run_over(session, &drill("", step), interrupt).await;
     assert_eq!(report.verdict, DrillVerdict::Aborted, "{report:#?}");
     assert!(report.reason.ends_with("the drill was interrupted"), "{report:#?}");
     observed.wait_for(|view| view.faults.is_empty()).await.expect("the cluster is still there");
-    drop(operations);
+    drop(keep_open);
     guard.ended().await;
 }

@@ -17,7 +17,7 @@ use crate::drill::spec::{Drill, Step, catalog};
 use crate::drill::verify::watch::Ruling;
 use crate::engine::native::{self, Spec};
 use crate::model::{ClockRate, Observation, Operation};
-use crate::session::Session;
+use crate::session::{Channels, Session};
 use crate::support::session::{without, without_injectors};
 
 /// The default number of seeds per drill.
@@ -213,7 +213,9 @@ fn prompt_pauses_virtual_time_and_time_limit() {
 /// Wraps a session so that its events are also appended to `sink`.
 fn recorded(session: Session, sink: Arc<Mutex<Vec<String>>>) -> Session {
     let (answers, observations) = mpsc::channel(8_192);
-    let mut before = session.observations;
+    let view = session.view.clone();
+    let Session { capabilities, commands, .. } = session;
+    let Channels { requests, observations: mut before } = session.into_channels();
     tokio::spawn(async move {
         while let Some(observation) = before.recv().await {
             if let Observation::Event(event) = &observation {
@@ -222,7 +224,7 @@ fn recorded(session: Session, sink: Arc<Mutex<Vec<String>>>) -> Session {
             let _ = answers.send(observation).await;
         }
     });
-    Session { observations, ..session }
+    Session::new(Channels { requests, observations }, view, capabilities, commands)
 }
 
 #[test]

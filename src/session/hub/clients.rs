@@ -9,7 +9,6 @@
 //! copies it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -117,7 +116,7 @@ struct RequestTimer {
 
 /// Sends client requests to the cluster. Clones share their state.
 #[derive(Clone)]
-pub(super) struct Clients {
+pub(in crate::session) struct Clients {
     shared: Arc<Shared>,
 }
 
@@ -532,34 +531,25 @@ impl Drop for InFlightWrite<'_> {
     }
 }
 
-/// A fast path for writes and reads that bypasses the hub's task. The default value disables the
-/// fast path.
-#[derive(Clone, Default)]
-pub struct SessionClients(pub(super) Option<Clients>);
-
-impl fmt::Debug for SessionClients {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SessionClients").finish_non_exhaustive()
-    }
-}
-
-impl SessionClients {
-    /// Returns whether the operation is a permitted write or read that can bypass the hub's task.
-    pub(crate) fn take(&self, operation: &Operation) -> bool {
+impl Clients {
+    /// Returns whether the operation is a permitted write or read, which can bypass the hub's task.
+    pub(in crate::session) fn can_bypass_hub(&self, operation: &Operation) -> bool {
         let (Operation::Submit { via, .. } | Operation::Read { via, .. }) = operation else { return false };
-        let Some(clients) = &self.0 else { return false };
-        let view = clients.shared.view.borrow();
-        clients.can_serve()
+        let view = self.shared.view.borrow();
+        self.can_serve()
             && via.is_none_or(|node| view.node(node).is_some())
             && view.session.mode.allows(policy::of(operation).armed_for())
     }
 
     /// Executes a write or a read. Returns `None` for any other operation.
-    pub(crate) async fn ask(&self, operation: Operation, timeout: Option<Duration>) -> Option<Answer> {
-        let clients = self.0.as_ref()?;
+    pub(in crate::session) async fn submit_or_read(
+        &self,
+        operation: Operation,
+        timeout: Option<Duration>,
+    ) -> Option<Answer> {
         match operation {
-            Operation::Submit { command, via } => Some(clients.submit(command, via, timeout).await),
-            Operation::Read { query, via, level } => Some(clients.read(query, via, level, timeout).await),
+            Operation::Submit { command, via } => Some(self.submit(command, via, timeout).await),
+            Operation::Read { query, via, level } => Some(self.read(query, via, level, timeout).await),
             _ => None,
         }
     }

@@ -40,9 +40,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
-use super::{Guard, Session};
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::FollowDetail;
 use crate::model::request::ControlRequest;
@@ -51,11 +51,12 @@ use crate::model::{
 };
 use crate::node::driver::HaltReason;
 use crate::raft::Ticks;
+use crate::session::{Channels, Session};
 use crate::util::sync::lock;
 use alarms::AlarmLog;
 use arming::Arming;
 use backups::Backups;
-use clients::{Clients, SessionClients};
+use clients::Clients;
 use events::EventStream;
 use faults::{InjectedFaults, ReportedFaults};
 use journals::Journals;
@@ -200,8 +201,8 @@ impl Hub {
         }
         let backups = Backups::new(self.clients.clone(), self.config.mask_values == Some(true));
         let view = self.publisher.subscribe();
-        let clients = SessionClients(Some(self.clients.clone()));
-        let session = Session { operations, observations, view, capabilities, commands, clients, backups };
+        let session = Session::new(Channels { requests: operations, observations }, view, capabilities, commands)
+            .with_clients(self.clients.clone(), backups);
         (session, Guard::new(tokio::spawn(self.run(receiver))))
     }
 

@@ -125,8 +125,8 @@ async fn attach_to_three_nodes(replies: [fn(&ControlRequest) -> ControlReply; 3]
     (session, served)
 }
 
-async fn execute(session: &mut Session, line: &str) -> Answer {
-    with_timeout(session.ask(grammar::parse(line).expect("the operation should parse")))
+async fn execute(session: &Session, line: &str) -> Answer {
+    with_timeout(session.request(grammar::parse(line).expect("the operation should parse"), None))
         .await
         .expect("the session should be open")
 }
@@ -143,7 +143,7 @@ async fn next_request(node: &mut Node, predicate: fn(&ControlRequest) -> bool) -
 
 #[tokio::test]
 async fn attach_discovers_members_and_starts_read_only() {
-    let (mut session, _nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
+    let (session, _nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
     let view = session.view.borrow().clone();
     assert_eq!(
         (view.session.hosting, &view.session.mode, view.name.as_str()),
@@ -151,17 +151,18 @@ async fn attach_discovers_members_and_starts_read_only() {
     );
     assert!(view.nodes.iter().all(|node| node.reach.is_some()));
     assert!(
-        matches!(execute(&mut session, "isolate n2").await, Answer::Refused { why: reason, .. } if reason.contains("arm first"))
+        matches!(execute(&session, "isolate n2").await, Answer::Refused { why: reason, .. } if reason.contains("arm first"))
     );
 }
 
 #[tokio::test]
 async fn applied_events_are_deduplicated_and_gaps_counted() {
     let (mut session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
+    let mut channels = session.open_channels();
     let mut applied = Vec::new();
     while applied.last().is_none_or(|(_, index)| *index < 12) {
         if let Observation::Event(event) =
-            with_timeout(session.observations.recv()).await.expect("the session should be open")
+            with_timeout(channels.observations.recv()).await.expect("the session should be open")
             && let ClusterEventKind::Applied { index, .. } = event.what
         {
             applied.push((event.number, index.0));
@@ -182,9 +183,9 @@ async fn applied_events_are_deduplicated_and_gaps_counted() {
 
 #[tokio::test]
 async fn fault_refused_by_one_node_is_rolled_back() {
-    let (mut session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, refuse_faults]).await;
-    assert!(execute(&mut session, "arm drill 5m a test").await.is_good());
-    let answer = execute(&mut session, "isolate n2").await;
+    let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, refuse_faults]).await;
+    assert!(execute(&session, "arm drill 5m a test").await.is_good());
+    let answer = execute(&session, "isolate n2").await;
     assert!(
         matches!(&answer, Answer::Refused { why: reason, .. } if reason.contains("n3: not here") && reason.contains("undone"))
     );
@@ -203,10 +204,10 @@ async fn fault_refused_by_one_node_is_rolled_back() {
 
 #[tokio::test]
 async fn quorum_loss_fault_has_short_ttl_and_is_healed_on_exit() {
-    let (mut session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
-    assert!(execute(&mut session, "arm drill 5m a test").await.is_good());
+    let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
+    assert!(execute(&session, "arm drill 5m a test").await.is_good());
     for (line, ttl_ms) in [("isolate n2", 60_000), ("partition 1/2/3", 30_000)] {
-        assert!(execute(&mut session, line).await.is_good());
+        assert!(execute(&session, line).await.is_good());
         let message = next_request(&mut nodes[0], |request| matches!(request, ControlRequest::Fault(_))).await;
         let FromConsole::Request { request: ControlRequest::Fault(fault), .. } = message else {
             panic!("expected a fault request")
@@ -221,10 +222,10 @@ async fn quorum_loss_fault_has_short_ttl_and_is_healed_on_exit() {
 
 #[tokio::test]
 async fn crash_request_has_term_and_role_precondition() {
-    let (mut session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
-    assert!(execute(&mut session, "arm drill 5m a test").await.is_good());
+    let (session, mut nodes) = attach_to_three_nodes([accept_all, accept_all, accept_all]).await;
+    assert!(execute(&session, "arm drill 5m a test").await.is_good());
     // The scripted leader acknowledges the crash request, but keeps responding.
-    let answer = execute(&mut session, "crash leader").await;
+    let answer = execute(&session, "crash leader").await;
     assert!(
         matches!(&answer, Answer::Refused { why: reason, .. } if reason.contains("is still responding")),
         "{answer:?}"
@@ -274,10 +275,11 @@ async fn mask_values_hides_values_in_events() {
         let (welcome, view) = node_fixture(1, &addresses, true);
         let _served = serve(node, welcome, view, accept_all);
         let spec = AttachSpec { mask_values, ..AttachSpec::new(Arc::new(Tcp), addresses.to_vec()) };
-        let (mut session, _guard) = attach(spec).await.expect("attaching should succeed");
+        let (session, _guard) = attach(spec).await.expect("attaching should succeed");
+        let mut channels = session.open_channels();
         assert_eq!(session.view.borrow().session.values_masked, mask_values.is_some());
         let command = loop {
-            let observation = with_timeout(session.observations.recv()).await.expect("the session should be open");
+            let observation = with_timeout(channels.observations.recv()).await.expect("the session should be open");
             let Observation::Event(event) = observation else { continue };
             if let ClusterEventKind::Applied { command, .. } = &event.what {
                 break command.clone();

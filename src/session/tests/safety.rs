@@ -36,7 +36,7 @@ fn leader(cluster: &Driven) -> NodeId {
 /// Sends an operation without waiting for its answer, which may never come.
 async fn send(cluster: &Driven, line: &str) {
     let operation = grammar::parse(line).expect("the operation should parse");
-    cluster.session.operations.send(Request::new(0, operation)).await.expect("the session should accept requests");
+    cluster.channels.requests.send(Request::new(0, operation)).await.expect("the session should accept requests");
 }
 
 /// Waits for a leader, but tolerates a timeout because a buggy cluster may never elect one.

@@ -20,7 +20,7 @@ use raft_tui::insight::{self, Verdict};
 use raft_tui::model::{Can, Capabilities, ClusterView, EngineInfo, Target, Topic};
 use raft_tui::raft::{Index, Role};
 use raft_tui::recording::{Record, Recording, SessionRecorder};
-use raft_tui::session::{Session, SessionHandle};
+use raft_tui::session::Session;
 use raft_tui::transport::net::{BoxFuture, Tcp};
 use serde_json::{Value, json};
 
@@ -83,7 +83,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
         .0
 }
 
-async fn view_when(session: &SessionHandle, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
+async fn view_when(session: &Session, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
     session.status(TIMEOUT).await;
     let mut views = session.view.clone();
     let view = tokio::time::timeout(TIMEOUT, views.wait_for(|view| holds(view))).await;
@@ -152,7 +152,6 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
 #[tokio::test]
 async fn native_nodes_conform_with_and_without_native_details() {
     let (session, _guard) = native::start(Spec::new(3).real_time().in_memory()).expect("startup should succeed");
-    let session = SessionHandle::take(session);
     let view = view_when(&session, is_healthy).await;
     conforms(&view, session.capabilities);
     let mut bare = (*view).clone();
@@ -164,7 +163,7 @@ async fn native_nodes_conform_with_and_without_native_details() {
 #[tokio::test(start_paused = true)]
 async fn minimal_engine_is_healthy_only_when_commits_advance() {
     let step = Arc::new(AtomicU64::new(0));
-    let session = SessionHandle::take(minimal(&step).await);
+    let session = minimal(&step).await;
     let Capabilities { clients, admin, crash, links, arm, .. } = session.capabilities;
     assert!(
         [clients, admin, crash, links, arm]
@@ -207,7 +206,7 @@ async fn etcd_conforms() {
     let addresses = vec![etcd.address(0, CLIENT_PORT)];
     let engine = etcd::ENGINE.configure(EngineOptions { addresses: addresses.clone(), ..EngineOptions::default() });
     let spec = AttachSpec { engine: Some(engine), ..AttachSpec::new(Arc::new(Tcp), addresses) };
-    let session = SessionHandle::take(attach(spec).await.expect("the server should respond").0);
+    let session = attach(spec).await.expect("the server should respond").0;
     let view = view_when(&session, is_healthy).await;
     let shown = conforms(&view, session.capabilities);
     assert!(shown.contains("1 more node may fail") && shown.contains("etcd reports indices"), "{shown}");
@@ -228,7 +227,7 @@ pub async fn servers_conform(servers: &crate::support::servers::Servers) {
         engine: Some(servers.engine.configure(options)),
         ..AttachSpec::new(Arc::new(Tcp), servers.addresses())
     };
-    let session = SessionHandle::take(attach(spec).await.expect("the server should respond").0);
+    let session = attach(spec).await.expect("the server should respond").0;
     let shown = conforms(&*view_when(&session, is_healthy).await, session.capabilities);
     assert!(shown.contains("1 more node may fail"), "{shown}");
 }

@@ -1,17 +1,17 @@
-//! Clusters in this process for subcommands without a screen.
+//! Starts in-process clusters for tests of the non-interactive subcommands.
 
 use raft_tui::engine::native;
 use raft_tui::engine::native::Spec;
 use raft_tui::model::grammar;
 use raft_tui::session::{Guard, Session};
 
-/// A cluster in memory that has done all this, each with a good answer.
+/// Starts an in-memory cluster and runs the given commands on it. Panics if a command fails.
 pub async fn started(nodes: u64, lines: &[&str]) -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(nodes).real_time().in_memory() };
-    let (mut session, guard) = native::start(spec).expect("the cluster starts");
+    let (session, guard) = native::start(spec).expect("the cluster should start");
     for line in lines {
         let operation = grammar::parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-        let answer = session.ask(operation).await.expect("the cluster lives");
+        let answer = session.request(operation, None).await.expect("the session should be open");
         assert!(answer.is_good(), "`{line}` got {answer:?}");
     }
     (session, guard)

@@ -1,4 +1,4 @@
-//! A session driven by lines of the grammar, each answered before the next is asked.
+//! Runs console commands on a session, one at a time.
 
 use raft_tui::engine::native;
 use raft_tui::node::ClientOutcome;
@@ -6,29 +6,30 @@ use std::sync::Arc;
 
 use raft_tui::engine::native::Spec;
 use raft_tui::model::{Answer, ClusterView, Observation, Operation, Request, grammar};
-use raft_tui::session::{Guard, Session, SessionClients};
+use raft_tui::session::{Channels, Guard, Session};
 use tokio::sync::mpsc;
 
 use super::wait::TIMEOUT;
 
 pub struct Driven {
     pub session: Session,
+    pub channels: Channels,
     guard: Option<Guard>,
-    asked: u64,
+    last_id: u64,
     pub heard: Vec<String>,
 }
 
 impl Driven {
     pub fn start(spec: Spec) -> Self {
-        Self::over(native::start(spec).expect("the cluster starts"))
+        Self::over(native::start(spec).expect("the cluster should start"))
     }
 
-    /// Drives a session over any cluster.
+    /// Wraps an existing session.
     pub fn over((session, guard): (Session, Guard)) -> Self {
-        Self { session, guard: Some(guard), asked: 0, heard: Vec::new() }
+        Self { channels: session.open_channels(), session, guard: Some(guard), last_id: 0, heard: Vec::new() }
     }
 
-    /// Waits until the cluster looks like this; `what` says it in words.
+    /// Waits until the cluster view meets a condition. `what` names the condition on failure.
     pub async fn until(&mut self, what: &str, holds: impl Fn(&ClusterView) -> bool) -> Arc<ClusterView> {
         let mut view = self.session.view.clone();
         let waited = tokio::time::timeout(TIMEOUT, view.wait_for(|view| holds(view))).await;
@@ -41,50 +42,50 @@ impl Driven {
         }
     }
 
-    /// Asks and gives the answer, whatever it is.
+    /// Runs a command and returns its answer, which may be a failure.
     pub async fn ask(&mut self, line: &str) -> Answer {
-        self.asked += 1;
-        let id = self.asked;
+        self.last_id += 1;
+        let id = self.last_id;
         let operation = grammar::parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-        self.session.operations.send(Request::new(id, operation)).await.expect("the cluster listens");
+        self.channels.requests.send(Request::new(id, operation)).await.expect("the session should accept requests");
         let answered = async {
             loop {
-                match self.session.observations.recv().await.expect("the cluster lives") {
+                match self.channels.observations.recv().await.expect("the session should be open") {
                     Observation::Answered { id: answered, answer } if answered == id => return answer,
                     Observation::Answered { .. } | Observation::Branch { .. } => {}
-                    Observation::Event(happened) => self.heard.push(format!("{:?}", happened.what)),
+                    Observation::Event(event) => self.heard.push(format!("{:?}", event.what)),
                 }
             }
         };
         match tokio::time::timeout(TIMEOUT, answered).await {
             Ok(answer) => answer,
             Err(tokio::time::error::Elapsed { .. }) => panic!(
-                "`{line}` was not answered; heard last: {:#?}",
+                "`{line}` was not answered; last events: {:#?}",
                 &self.heard[self.heard.len().saturating_sub(20)..]
             ),
         }
     }
 
-    /// Asks and expects a good answer.
+    /// Runs a command and panics if it fails.
     pub async fn good(&mut self, line: &str) -> Answer {
         let answer = self.ask(line).await;
         assert!(
             answer.is_good(),
-            "`{line}` got {answer:?}; heard last: {:#?}\n{:#?}",
+            "`{line}` got {answer:?}; last events: {:#?}\n{:#?}",
             &self.heard[self.heard.len().saturating_sub(40)..],
             self.view()
         );
         answer
     }
 
-    /// Asks several things in a row, all with good answers.
+    /// Runs commands in order and panics if any fails.
     pub async fn all_good(&mut self, lines: &[&str]) {
         for line in lines {
             self.good(line).await;
         }
     }
 
-    /// What a read gives, in words.
+    /// Runs a read or write, and returns the state machine's reply as text.
     pub async fn value(&mut self, line: &str) -> String {
         match self.good(line).await {
             Answer::Client {
@@ -99,16 +100,16 @@ impl Driven {
         self.session.view.borrow().clone()
     }
 
-    /// Ends the cluster; gives all that happened.
+    /// Shuts down the cluster and returns all received events.
     pub async fn end(mut self) -> Vec<String> {
         self.good("quit").await;
-        let guard = self.guard.take().expect("it ends once");
-        assert_eq!(guard.ended().await, None, "no node halted");
+        let guard = self.guard.take().expect("the guard should be present");
+        assert_eq!(guard.ended().await, None, "no node should have halted");
         self.heard
     }
 }
 
-/// The same session, but who asks for a fault is told that it is in force, and nothing is done.
+/// Wraps a session so that fault requests report success but inject nothing.
 pub fn without_injectors(session: Session) -> Session {
     let is_fault = |operation: &Operation| {
         matches!(
@@ -130,18 +131,21 @@ pub fn without_injectors(session: Session) -> Session {
     without(session, is_fault, Some("so it is"))
 }
 
-/// The same session, but these operations are not done: they are answered so, or never.
-pub fn without(session: Session, is_left_out: fn(&Operation) -> bool, answer: Option<&'static str>) -> Session {
-    let Session { operations, observations, view, capabilities, commands, backups, clients: _ } = session;
-    let (asked, mut asks) = mpsc::channel::<Request>(256);
+/// Wraps a session so that matching operations are skipped. They get the reply `answer`, or no
+/// reply if that is `None`.
+pub fn without(session: Session, is_skipped: fn(&Operation) -> bool, answer: Option<&'static str>) -> Session {
+    let view = session.view.clone();
+    let Session { capabilities, commands, .. } = session;
+    let Channels { requests, mut observations } = session.into_channels();
+    let (sender, mut intercepted) = mpsc::channel::<Request>(256);
     let (answers, answered) = mpsc::channel(8_192);
-    let (done, mut observations) = (answers.clone(), observations);
+    let done = answers.clone();
     tokio::spawn(async move {
-        while let Some(request) = asks.recv().await {
-            if !is_left_out(&request.operation) {
-                let _ = operations.send(request).await;
-            } else if let Some(said) = answer {
-                let answer = Answer::Done(said.into());
+        while let Some(request) = intercepted.recv().await {
+            if !is_skipped(&request.operation) {
+                let _ = requests.send(request).await;
+            } else if let Some(text) = answer {
+                let answer = Answer::Done(text.into());
                 let _ = done.send(Observation::Answered { id: request.id, answer }).await;
             }
         }
@@ -151,7 +155,5 @@ pub fn without(session: Session, is_left_out: fn(&Operation) -> bool, answer: Op
             let _ = answers.send(observation).await;
         }
     });
-    // All requests go by this test.
-    let clients = SessionClients::default();
-    Session { operations: asked, observations: answered, view, capabilities, commands, backups, clients }
+    Session::new(Channels { requests: sender, observations: answered }, view, capabilities, commands)
 }

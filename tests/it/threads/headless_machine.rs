@@ -23,9 +23,9 @@ use crate::support::wait::retry_async;
 
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
-    let (mut session, guard) = native::start(spec).expect("the cluster should start");
+    let (session, guard) = native::start(spec).expect("the cluster should start");
     let leads = Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 };
-    assert!(session.ask(leads).await.is_some_and(|answer| answer.is_good()));
+    assert!(session.request(leads, None).await.is_ok_and(|answer| answer.is_good()));
     (session, guard)
 }
 

@@ -27,7 +27,7 @@ use crate::drill::workload::{Generator, Pacing, Workload};
 use crate::machine::{self, CommandSet};
 use crate::model::{Access, Condition, Operation, values};
 use crate::session::Session;
-use crate::session::handle::{SessionHandle, is_reached};
+use crate::session::handle::is_reached;
 use crate::util::sync::lock;
 use crate::util::text::sanitize_str;
 use history_file::HistoryFile;
@@ -185,15 +185,14 @@ pub async fn run(
 ) -> anyhow::Result<Exit> {
     let custom = custom_commands(session.commands, arguments)?;
     let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
-    let handle = SessionHandle::take(session);
     let request_timeout = arguments.endpoints.patience();
-    if !is_reached(&*handle.settled(request_timeout).await) {
+    if !is_reached(&*session.settled(request_timeout).await) {
         return Err(NotReached::in_time().into());
     }
-    handle.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(not_armed)?;
+    session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(not_armed)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
     let wait = Operation::Wait { condition: Condition::Leader, timeout_us: request_timeout.as_micros() as u64 };
-    let _ = handle.ask(wait, Some(request_timeout)).await;
+    let _ = session.request(wait, Some(request_timeout)).await;
     let workload = Arc::new(MixedWorkload {
         rate: arguments.rate,
         sent: AtomicU64::new(0),
@@ -207,7 +206,7 @@ pub async fn run(
         TargetRate::PerSecond(rate) => Pacing::PerSecond(rate),
     };
     let started = Instant::now();
-    let mut generator = Generator::new(handle, request_timeout);
+    let mut generator = Generator::new(session, request_timeout);
     generator.start(&workload, arguments.clients as usize, pacing, Some(arguments.duration));
     let show_progress = io::stderr().is_terminal();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);

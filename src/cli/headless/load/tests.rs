@@ -10,7 +10,7 @@ use crate::cli::headless::load::mix::{Mix, Picked, Picker};
 use crate::cli::headless::load::{self, LoadArguments};
 use crate::cli::headless::{End, Headless};
 use crate::cli::{Arguments, Command, Exit};
-use crate::model::{Operation, Request, Target};
+use crate::model::{Operation, Target};
 use crate::support::headless::started;
 
 fn arguments(line: &[&str]) -> LoadArguments {
@@ -31,16 +31,14 @@ async fn history_is_linearizable_across_leader_crash() {
     let file = dir.path().join("history.jsonl");
     let path = file.to_str().expect("the text should be UTF-8");
     let (session, guard) = started(3, &["wait leader"]).await;
-    let operations = session.operations.clone();
+    let operator = session.clone();
     let line = ["--clients", "8", "--duration", "3s", "--keys", "5", "--value-size", "9", "--json", "--history", path];
     let arguments = arguments(&line);
     let mut out = Vec::new();
     let mut err = Vec::new();
     let view = session.view.clone();
     let crashing = async {
-        for (id, operation) in
-            [Operation::Crash(Target::Leader), Operation::Restart(Target::All)].into_iter().enumerate()
-        {
+        for operation in [Operation::Crash(Target::Leader), Operation::Restart(Target::All)] {
             let before = view.borrow().clients.applied;
             let applied = async {
                 while view.borrow().clients.applied < before + 20 {
@@ -49,10 +47,9 @@ async fn history_is_linearizable_across_leader_crash() {
             };
             // The load may end first on a slow machine.
             let _ = tokio::time::timeout(Duration::from_secs(2), applied).await;
-            let id = u64::MAX - id as u64;
-            operations.send(Request::new(id, operation)).await.expect("the session should be open");
+            operator.request(operation, None).await.expect("the session should be open");
         }
-        drop(operations);
+        drop(operator);
     };
     let end = End::never();
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), crashing);
@@ -111,16 +108,16 @@ async fn latency_is_measured_from_scheduled_start() {
     // Stopping the clock blocks the only client. The operations that it sends late must count as
     // slow.
     let (session, guard) = started(1, &["wait leader"]).await;
-    let operations = session.operations.clone();
+    let operator = session.clone();
     let arguments = arguments(&["--clients", "1", "--rate", "100/s", "--duration", "2s", "--json", "--mix", "set=1"]);
     let mut out = Vec::new();
     let mut err = Vec::new();
     let stalling = async {
         tokio::time::sleep(Duration::from_millis(300)).await;
-        operations.send(Request::new(u64::MAX, Operation::Stop)).await.expect("the session should be open");
+        operator.request(Operation::Stop, None).await.expect("the session should be open");
         tokio::time::sleep(Duration::from_secs(1)).await;
-        operations.send(Request::new(u64::MAX - 1, Operation::Resume)).await.expect("the session should be open");
-        drop(operations);
+        operator.request(Operation::Resume, None).await.expect("the session should be open");
+        drop(operator);
     };
     let end = End::never();
     let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), stalling);

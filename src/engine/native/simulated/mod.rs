@@ -504,9 +504,9 @@ mod tests {
         let spec = Spec { seed: 5, ..Spec::new(3).real_time() };
         let simulated = Simulated::started(&spec);
         let shared = Arc::clone(&simulated.shared);
-        let (mut session, guard) = serve(&spec, simulated);
+        let (session, guard) = serve(&spec, simulated);
         let mut done = async |line: &str| {
-            let answer = session.ask(grammar::parse(line).expect("the operation should parse")).await;
+            let answer = session.request(grammar::parse(line).expect("the operation should parse"), None).await;
             assert!(matches!(answer, Some(Answer::Done(_) | Answer::Client { .. })), "{line}: {answer:?}");
         };
         for line in ["wait leader", "submit SET k v", "wait converged", "crash n2"] {

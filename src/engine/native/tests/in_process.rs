@@ -43,11 +43,11 @@ async fn crash_succeeds_despite_immediate_restart() {
     cluster.all_good(&["wait leader", "wait converged"]).await;
     for (id, line) in [(100, "crash n2"), (101, "restart n2")] {
         let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
-        cluster.session.operations.send(request).await.expect("the session should accept requests");
+        cluster.channels.requests.send(request).await.expect("the session should accept requests");
     }
     let answer = loop {
         if let Observation::Answered { id: 100, answer } =
-            cluster.session.observations.recv().await.expect("the session should be open")
+            cluster.channels.observations.recv().await.expect("the session should be open")
         {
             break answer;
         }

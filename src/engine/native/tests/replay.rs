@@ -18,39 +18,41 @@ const COMPARED_US: u64 = 1_500_000;
 
 /// Runs the operations in a simulation, and returns its early events and its replay script.
 async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
-    let (mut session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
+    let (session, guard, run) = start_exact(Spec::new(script.nodes), script).expect("the cluster should start");
+    let mut view = session.view.clone();
+    let mut channels = session.into_channels();
     let mut reported = Vec::new();
     let watched = async {
         for (line, id) in lines.iter().zip(1..) {
             let operation = grammar::parse(line).expect("the operation should parse");
-            session
-                .operations
+            channels
+                .requests
                 .send(Request { id, operation, within: Some(TIMEOUT) })
                 .await
                 .expect("the session should accept requests");
             loop {
-                match session.observations.recv().await.expect("the session should be open") {
+                match channels.observations.recv().await.expect("the session should be open") {
                     Observation::Event(event) => reported.push(event),
                     Observation::Branch { name, .. } => panic!("unexpected switch to branch {name}"),
                     Observation::Answered { answer, .. } => break assert!(answer.is_good(), "{line}: {answer:?}"),
                 }
             }
         }
-        while session.view.borrow().now_us < COMPARED_US + 100_000 {
+        while view.borrow().now_us < COMPARED_US + 100_000 {
             tokio::select! {
-                seen = session.observations.recv() => match seen.expect("the session should be open") {
+                seen = channels.observations.recv() => match seen.expect("the session should be open") {
                     Observation::Event(event) => reported.push(event),
                     other => panic!("unexpected observation: {other:?}"),
                 },
-                changed = session.view.changed() => changed.expect("the session should be open"),
+                changed = view.changed() => changed.expect("the session should be open"),
             }
         }
     };
     tokio::time::timeout(TIMEOUT, watched).await.expect("the run should finish in time");
-    while let Ok(Observation::Event(event)) = session.observations.try_recv() {
+    while let Ok(Observation::Event(event)) = channels.observations.try_recv() {
         reported.push(event);
     }
-    drop(session);
+    drop(channels);
     assert_eq!(guard.ended().await, None);
     let run = lock(&run)[0].1.clone();
     let early = reported.iter().filter(|event| event.at_us < COMPARED_US);
@@ -133,11 +135,11 @@ async fn switching_branches_fails_pending_operations() {
     cluster.good("wait leader").await;
     for (id, line) in [(1_001, "wait down n5"), (1_002, "rewind 0s")] {
         let request = Request::new(id, grammar::parse(line).expect("the operation should parse"));
-        cluster.session.operations.send(request).await.expect("the session should accept requests");
+        cluster.channels.requests.send(request).await.expect("the session should accept requests");
     }
     let mut answers = BTreeMap::new();
     while answers.len() < 2 {
-        let observation = tokio::time::timeout(TIMEOUT, cluster.session.observations.recv())
+        let observation = tokio::time::timeout(TIMEOUT, cluster.channels.observations.recv())
             .await
             .expect("an answer should arrive in time");
         if let Observation::Answered { id, answer } = observation.expect("the session should be open") {

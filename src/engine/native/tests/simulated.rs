@@ -7,7 +7,7 @@ use crate::engine::native::Spec;
 use crate::model::{Answer, Operation, RunState, grammar, narrate};
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::session::{self, Session};
+use crate::session::Session;
 
 fn spec(nodes: u64, seed: u64) -> Spec {
     Spec { seed, timing: Timing::PROCESS, link_delay_us: 200, ..Spec::new(nodes).real_time() }
@@ -17,7 +17,7 @@ fn spec(nodes: u64, seed: u64) -> Spec {
 async fn operate(session: &mut Session, lines: &[(&str, &str)]) {
     for (line, expected) in lines {
         let answer = session
-            .ask(grammar::parse(line).expect("the operation should parse"))
+            .request(grammar::parse(line).expect("the operation should parse"), None)
             .await
             .expect("the session should be open");
         let text = narrate::answer(&answer);
@@ -77,7 +77,7 @@ async fn simulated_cluster_supports_membership_and_fault_operations() {
         ("read GET k", "y"),
     ];
     operate(&mut session, &lines).await;
-    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
+    let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else { panic!("expected a status") };
     let states: Vec<_> = view.nodes.iter().map(|node| (node.id.0, node.run_state.clone())).collect();
     assert_eq!(states, [2, 3, 4].map(|node| (node, RunState::Running)));
     assert_eq!(view.safety.verdict().name(), "ok", "{:?}", view.safety);
@@ -94,7 +94,7 @@ async fn paused_node_stops_reporting_and_invalid_command_is_refused() {
     let age_us = paused.reach.as_ref().and_then(|reach| reach.age_us);
     assert!(paused.run_state == RunState::Paused && age_us > Some(4_000_000), "{age_us:?}");
     let garbage = Operation::Submit { command: bytes::Bytes::from_static(b"\xff\xff"), via: None };
-    let answer = session.ask(garbage).await.expect("the session should be open");
+    let answer = session.request(garbage, None).await.expect("the session should be open");
     assert!(
         !answer.is_good() && narrate::answer(&answer).contains("not a valid command for the simulated state machine"),
         "{answer:?}"
@@ -111,9 +111,11 @@ async fn clock_skew_changes_heartbeat_rate() {
     let mut sent = Vec::new();
     for rate in ["real", "2", "1/2"] {
         let skew = grammar::parse(&format!("skew-clock leader {rate}")).expect("the operation should parse");
-        assert!(session.ask(skew).await.is_some_and(|answer| answer.is_good()), "{rate}");
+        assert!(session.request(skew, None).await.is_ok_and(|answer| answer.is_good()), "{rate}");
         let mut count = async || {
-            let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
+            let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else {
+                panic!("expected a status")
+            };
             let leader = view.leader().expect("there should still be a leader");
             leader.own.as_ref().expect("the node should have a report").metrics.messages_out
         };
@@ -133,7 +135,7 @@ async fn byte_flip_requires_stopped_node_which_then_recovers() {
     let (mut session, guard) = native::start_simulated(&spec(3, 5)).expect("the cluster should start");
     operate(&mut session, &[("wait leader", "leads"), ("load 100/s 2s", "applied")]).await;
     let refused = session
-        .ask(grammar::parse("flip-byte n2 log").expect("the operation should parse"))
+        .request(grammar::parse("flip-byte n2 log").expect("the operation should parse"), None)
         .await
         .expect("the session should be open");
     assert!(narrate::answer(&refused).contains("crash it first"), "{refused:?}");
@@ -144,7 +146,7 @@ async fn byte_flip_requires_stopped_node_which_then_recovers() {
         ("wait converged", "3 nodes"),
     ];
     operate(&mut session, &lines).await;
-    let Some(Answer::Status(view)) = session.ask(Operation::Status).await else { panic!("expected a status") };
+    let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else { panic!("expected a status") };
     let node = view.node(NodeId(2)).expect("the node should be a member");
     let notes = &node.own.as_ref().expect("the node should have a report").notes;
     assert!(notes.iter().any(|note| note.contains("damaged")) && !node.is_quarantined(), "{notes:?}");
@@ -173,8 +175,9 @@ async fn promotion_waits_for_slow_learner() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn timed_out_promotion_reports_unknown_outcome() {
-    let (mut session, _guard) = with_a_slow_learner("stall-disk n4").await;
-    let answer = session.ask(grammar::parse("member promote n4").unwrap()).await.expect("the session should be open");
+    let (session, _guard) = with_a_slow_learner("stall-disk n4").await;
+    let answer =
+        session.request(grammar::parse("member promote n4").unwrap(), None).await.expect("the session should be open");
     let text = narrate::answer(&answer);
     assert!(!answer.is_good() && text.contains("the change may still complete"), "{text}");
 }

@@ -4,7 +4,6 @@ use raft_tui::engine::attach;
 use raft_tui::engine::{EngineDescriptor, consul, etcd, nats, nomad, vault};
 use raft_tui::insight;
 use raft_tui::recording::{Record, SessionRecorder};
-use raft_tui::session::handle::SessionHandle;
 
 use super::replies::Replies;
 use super::table::{Diagnosis, Row, rows};
@@ -122,12 +121,11 @@ fn servers_without_a_report_are_unknown_and_not_down() {
 async fn recording_preserves_liveness_reported_by_peers() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row).unwrap().options())).await.unwrap();
-    let session = SessionHandle::take(session);
     until_async("the peers to confirm both standbys", || {
-        insight::up(&session.now()) == Some(3) && session.now().running() == 1
+        insight::up(&session.latest()) == Some(3) && session.latest().running() == 1
     })
     .await;
-    let view = session.now();
+    let view = session.latest();
     let mut recorder = SessionRecorder::new(1 << 20);
     recorder.record(0, Record::View(Box::new((*view).clone())));
     let records = recorder.recording().blocks[0].records().unwrap();

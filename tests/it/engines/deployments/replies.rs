@@ -15,7 +15,6 @@ use raft_tui::engine::polled::reading::SourceError;
 use raft_tui::engine::polled::tls::ClientTls;
 use raft_tui::engine::{Credentials, EngineDescriptor, EngineOptions};
 use raft_tui::model::ConnectFailure;
-use raft_tui::session::handle::SessionHandle;
 use raft_tui::util::codec::{base64, from_base64};
 use raft_tui::util::sync::lock;
 use serde::{Deserialize, Serialize};
@@ -175,15 +174,15 @@ pub async fn diagnose(engine: &'static EngineDescriptor, options: EngineOptions,
     let spec = engine.attach_spec(options);
     let groups = || spec.groups().filter(|_| wants_groups);
     let session = match attach(spec.clone()).await {
-        Ok((session, _)) => SessionHandle::take(session),
+        Ok((session, _)) => session,
         Err(error) => return Diagnosis { exit: 3, check: error.to_string(), why: error.to_string() },
     };
     let [mut checked, mut explained, mut errors] = [const { Vec::new() }; 3];
     let check_arguments = CheckArguments { expect: members, ..CheckArguments::default() };
     let why_arguments = WhyArguments::default();
     let (exit, why_exit) = tokio::join!(
-        check::run(session.open(), groups(), &check_arguments, &mut checked),
-        why::run(session.open(), groups(), &why_arguments, &mut explained, &mut errors)
+        check::run(session.clone(), groups(), &check_arguments, &mut checked),
+        why::run(session.clone(), groups(), &why_arguments, &mut explained, &mut errors)
     );
     sleep(MARGIN).await;
     let [check, why] = [checked, explained].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());

@@ -200,7 +200,7 @@ impl Branches {
 
     /// Forwards the latest view to the console.
     fn publish_view(&mut self) {
-        let view = &mut self.current.run.session.view;
+        let view = &mut self.current.run.view;
         if view.has_changed().unwrap_or(false) {
             let mut seen = view.borrow_and_update().clone();
             Arc::make_mut(&mut seen).branch.clone_from(&self.current.name);
@@ -295,7 +295,7 @@ impl Branches {
         let at_us = self.current.run.now_us();
         self.console.send(Observation::Branch { name, at_us });
         // Republish the branch's view even if it has not changed.
-        self.current.run.session.view.mark_changed();
+        self.current.run.view.mark_changed();
     }
 
     fn find_branch(&self, name: &str) -> Result<usize, String> {

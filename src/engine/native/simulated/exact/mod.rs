@@ -23,9 +23,7 @@ pub use script::{RunScript, RunScriptError, SeedPlan};
 
 use crate::engine::native::Spec;
 use crate::node::driver::HaltReason;
-use crate::session::hub::backups::Backups;
-use crate::session::hub::clients::SessionClients;
-use crate::session::{ClusterError, Guard, NODES_MAX, Session};
+use crate::session::{Channels, ClusterError, Guard, NODES_MAX, Session};
 
 /// The capacity of the queue of console operations.
 const OPERATIONS_MAX: usize = 256;
@@ -52,9 +50,9 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     let thread = std::thread::Builder::new().name("simulation".into()).spawn(move || {
         match Run::start(&spec, script.seed_plan.as_ref()) {
             Ok(run) => {
-                let first = run.session.view.borrow().clone();
+                let first = run.view.borrow().clone();
                 // The console may have exited already.
-                let _ = ready.send(Ok((first, run.capabilities(), run.session.commands)));
+                let _ = ready.send(Ok((first, run.capabilities(), run.commands)));
                 Branches::new(spec, script, run, console).serve()
             }
             Err(error) => {
@@ -67,9 +65,7 @@ pub fn start_exact(spec: Spec, script: RunScript) -> Result<(Session, Guard, Arc
     let (first, capabilities, commands) =
         started.recv().unwrap_or_else(|_| Err(spawn_error(std::io::Error::other("it exited immediately"))))?;
     view_sender.send_replace(first);
-    let clients = SessionClients::default();
-    let backups = Backups::default();
-    let session = Session { operations, observations, view: view_receiver, capabilities, commands, clients, backups };
+    let session = Session::new(Channels { requests: operations, observations }, view_receiver, capabilities, commands);
     // A panic in the simulation indicates a bug, so report it as a violation.
     let ended = tokio::task::spawn_blocking(move || thread.join().unwrap_or(Some(HaltReason::Violation)));
     Ok((session, Guard::new(ended), scripts))

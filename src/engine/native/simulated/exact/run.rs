@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::error::TryRecvError;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::super::hosts::Shared;
@@ -16,13 +17,14 @@ use super::super::{Simulated, serve};
 use super::script::{RunScript, ScriptedOperation, SeedPlan};
 use super::spawn_error;
 use crate::engine::native::Spec;
+use crate::machine::CommandSet;
 use crate::model::{
-    Answer, Breakpoint, Capabilities, ClusterEvent, ClusterEventKind, Observation, Operation, OperationId, RefusalCode,
-    Release, Request, SimulationOperation, grammar,
+    Answer, Breakpoint, Capabilities, ClusterEvent, ClusterEventKind, ClusterView, Observation, Operation, OperationId,
+    RefusalCode, Release, Request, SimulationOperation, grammar,
 };
 use crate::node::driver::HaltReason;
 use crate::raft::{NodeId, Role};
-use crate::session::{ClusterError, Guard, Session};
+use crate::session::{Channels, ClusterError, Guard};
 use crate::sim::MessageLabel;
 use crate::transport::time::ClusterDuration;
 use crate::util::sync::lock;
@@ -48,7 +50,10 @@ pub(super) enum Moment {
 /// One deterministic run of a simulated cluster.
 pub(super) struct Run {
     runtime: Runtime,
-    pub(super) session: Session,
+    channels: Channels,
+    pub(super) view: watch::Receiver<Arc<ClusterView>>,
+    pub(super) commands: &'static dyn CommandSet,
+    capabilities: Capabilities,
     guard: Guard,
     shared: Arc<Shared>,
     began: Instant,
@@ -78,11 +83,24 @@ impl Run {
         });
         let operations = Vec::new();
         let events = VecDeque::new();
-        Ok(Self { runtime, session, guard, shared, began, at_ms: 0, operations, events, discarded_events: 0 })
+        Ok(Self {
+            runtime,
+            view: session.view.clone(),
+            capabilities: session.capabilities,
+            commands: session.commands,
+            channels: session.into_channels(),
+            guard,
+            shared,
+            began,
+            at_ms: 0,
+            operations,
+            events,
+            discarded_events: 0,
+        })
     }
 
     pub(super) const fn capabilities(&self) -> Capabilities {
-        Capabilities { simulation: crate::model::Can::Yes, ..self.session.capabilities }
+        Capabilities { simulation: crate::model::Can::Yes, ..self.capabilities }
     }
 
     /// Returns the total number of events so far.
@@ -119,7 +137,7 @@ impl Run {
             return Some(self.apply_to_simulator(&operation));
         }
         // If the cluster has shut down, the next attempt to read its events detects that.
-        let _ = self.runtime.block_on(self.session.operations.send(request));
+        let _ = self.runtime.block_on(self.channels.requests.send(request));
         None
     }
 
@@ -142,7 +160,7 @@ impl Run {
             observe(Observation::Event(Arc::new(ClusterEvent { number, at_us, what: text })));
         }
         loop {
-            match self.session.observations.try_recv() {
+            match self.channels.observations.try_recv() {
                 Ok(Observation::Answered { id, .. }) if id >> 61 == 1 => {}
                 Ok(observation) => {
                     if let Observation::Event(event) = &observation
@@ -308,8 +326,8 @@ impl Run {
 
     /// Shuts the run down, and returns the most severe reason for which a node halted.
     pub(super) fn end(self) -> Option<HaltReason> {
-        let Self { runtime, session, guard, .. } = self;
-        drop(session);
+        let Self { runtime, channels, guard, .. } = self;
+        drop(channels);
         runtime.block_on(guard.ended())
     }
 }
