@@ -177,9 +177,7 @@ impl Exit {
             ClusterError::NoAnswer { .. } | ClusterError::NoState { .. } => Self::NotReached,
             ClusterError::NotLetIn { .. } => Self::Refused,
             ClusterError::OtherMembers { .. } | ClusterError::Newer { .. } => Self::Configuration,
-            ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Io { doing: "creating", .. } => {
-                Self::NoDataFolder
-            }
+            ClusterError::Locked { .. } | ClusterError::Open { .. } | ClusterError::Create { .. } => Self::NoDataFolder,
             ClusterError::NotOurs { .. }
             | ClusterError::SeveralClusters { .. }
             | ClusterError::UncertainCluster { .. } => Self::WrongIdentity,

@@ -45,6 +45,7 @@ impl From<ClusterError> for NodeError {
             | ClusterError::Newer { .. }
             | ClusterError::Unreadable { .. }
             | ClusterError::Stores(_)
+            | ClusterError::Create { .. }
             | ClusterError::Io { .. } => Self::Folder(text),
         }
     }
@@ -75,6 +76,12 @@ pub(super) fn flags_to_methods(text: &str) -> String {
     let mut parts = text.split("--");
     let mut output = parts.next().unwrap_or_default().to_owned();
     for part in parts {
+        // Two hyphens within a word, such as a path, do not start a flag.
+        if output.ends_with(|c: char| !c.is_whitespace() && !"(`".contains(c)) {
+            output.push_str("--");
+            output.push_str(part);
+            continue;
+        }
         let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(part.len());
         let (flag, rest) = part.split_at(end);
         let method = match flag {
@@ -105,6 +112,6 @@ mod tests {
         let flags = "give --tls-ca, --tls-cert, --tls-key and --token-file, or listen on 127.0.0.1";
         assert_eq!(flags_to_methods(flags), "give tls() and token_file(), or listen on 127.0.0.1");
         assert_eq!(flags_to_methods("choose another --data-dir"), "choose another data_dir()");
-        assert_eq!(flags_to_methods("no flag"), "no flag");
+        assert_eq!(flags_to_methods("/srv/raft--a is full"), "/srv/raft--a is full");
     }
 }

@@ -104,7 +104,10 @@ pub enum ClusterError {
         /// The reason that each node gave for the rejection.
         why: String,
     },
-    /// A file operation failed.
+    /// The data directory or its lock file cannot be created.
+    #[error("creating {path}: {source}")]
+    Create { path: PathBuf, source: std::io::Error },
+    /// Any other file operation failed.
     #[error("{doing} {path}: {source}")]
     Io {
         /// The operation that failed, such as "reading".

@@ -217,7 +217,7 @@ impl DataDir {
         if existed {
             check_existing(&path, &file)?;
         } else {
-            durable::create_dir_all(&path).map_err(io_error("creating", &path))?;
+            durable::create_dir_all(&path).map_err(|source| ClusterError::Create { path: path.clone(), source })?;
         }
         let lock = lock(&path)?;
         let toml = match input::read_text(&file, input::SETTINGS) {
@@ -304,7 +304,7 @@ fn lock(path: &Path) -> Result<File, ClusterError> {
         .write(true)
         .mode(0o600)
         .open(&name)
-        .map_err(io_error("creating", &name))?;
+        .map_err(|source| ClusterError::Create { path: name.clone(), source })?;
     match durable::lock(&file) {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(ClusterError::Locked { path: path.to_owned() }),
