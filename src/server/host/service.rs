@@ -17,7 +17,7 @@ use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, OwnReport, PeerTraffic, RefusalCode, Refused,
-    RunState, STALLED_US, SentMessage, Surroundings, Traffic, milestones, narrate,
+    RunState, STALLED_US, SentMessage, Surroundings, Traffic, journal, narrate,
 };
 use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
@@ -291,7 +291,7 @@ impl HostedNode {
         }
         let is_journaled = match &observed {
             Observed::Applied { .. } => false,
-            Observed::Event { event, .. } => milestones::marks(&event.kind),
+            Observed::Event { event, .. } => journal::marks(&event.kind),
             Observed::SlowWrite { .. } => true,
         };
         if !is_journaled && !self.events.has_subscribers() {

@@ -507,7 +507,7 @@ mod tests {
         let (session, guard) = serve(&spec, simulated);
         let mut done = async |line: &str| {
             let answer = session.request(grammar::parse(line).expect("the operation should parse"), None).await;
-            assert!(matches!(answer, Some(Answer::Done(_) | Answer::Client { .. })), "{line}: {answer:?}");
+            assert!(matches!(answer, Ok(Answer::Done(_) | Answer::Client { .. })), "{line}: {answer:?}");
         };
         for line in ["wait leader", "submit SET k v", "wait converged", "crash n2"] {
             done(line).await;

@@ -7,7 +7,7 @@ use crate::engine::native::Spec;
 use crate::model::{Answer, Operation, RunState, grammar, narrate};
 use crate::raft::NodeId;
 use crate::server::Timing;
-use crate::session::Session;
+use crate::session::{Guard, Session};
 
 fn spec(nodes: u64, seed: u64) -> Spec {
     Spec { seed, timing: Timing::PROCESS, link_delay_us: 200, ..Spec::new(nodes).real_time() }
@@ -112,7 +112,7 @@ async fn clock_skew_changes_heartbeat_rate() {
     for rate in ["real", "2", "1/2"] {
         let skew = grammar::parse(&format!("skew-clock leader {rate}")).expect("the operation should parse");
         assert!(session.request(skew, None).await.is_ok_and(|answer| answer.is_good()), "{rate}");
-        let mut count = async || {
+        let count = async || {
             let Ok(Answer::Status(view)) = session.request(Operation::Status, None).await else {
                 panic!("expected a status")
             };
@@ -155,7 +155,7 @@ async fn byte_flip_requires_stopped_node_which_then_recovers() {
 }
 
 /// Starts a cluster in which the given disk fault keeps learner n4 from storing the last entry.
-async fn with_a_slow_learner(fault: &str) -> (Session, session::Guard) {
+async fn with_a_slow_learner(fault: &str) -> (Session, Guard) {
     let (mut session, guard) = native::start_simulated(&spec(3, 1)).expect("the cluster should start");
     let lines = [("wait leader", ""), ("member add n4 learner", ""), ("wait converged", ""), (fault, "")];
     operate(&mut session, &lines).await;
