@@ -6,6 +6,6 @@ mod compat;
 mod docs;
 mod engines;
 mod processes;
-mod pure;
 mod support;
 mod threads;
+mod tidy;

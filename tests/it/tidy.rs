@@ -199,7 +199,8 @@ fn sources() -> BTreeMap<String, String> {
 /// Like [`sources`], but without the files that hold only tests.
 fn sources_without_tests() -> BTreeMap<String, String> {
     let mut sources = sources();
-    sources.retain(|name, _| !name.contains("/tests/") && !name.ends_with("/tests.rs") && name != "support.rs");
+    sources
+        .retain(|name, _| !name.contains("/tests/") && !name.ends_with("/tests.rs") && !name.starts_with("support/"));
     sources
 }
 

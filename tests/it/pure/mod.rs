@@ -1,3 +1,0 @@
-//! No threads, no disk, no clock.
-
-mod tidy;
